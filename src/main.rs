@@ -13,11 +13,12 @@ mod metadata;
 mod net;
 mod os;
 mod protocol;
-#[allow(dead_code, reason = "a single node gets no requests of other voters")]
 mod quorum;
 mod replica;
 mod security;
 mod server;
+#[cfg(test)]
+mod sim;
 #[cfg(test)]
 mod tidy;
 mod tools;

@@ -1,7 +1,7 @@
 //! Tests of the architecture: which directory may import which, which modules must stay free of
-//! I/O, and which macros must not be committed.
+//! circles and of I/O, and which macros must not be committed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -19,7 +19,9 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("metadata", &["base", "protocol", "config", "security"]),
     (
         "tools",
-        &["base", "os", "protocol", "config", "client", "metadata"],
+        &[
+            "base", "os", "protocol", "config", "client", "security", "metadata",
+        ],
     ),
     (
         "controller",
@@ -30,19 +32,19 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "quorum",
         &[
-            "base", "os", "protocol", "config", "log", "machine", "metadata",
+            "base", "os", "protocol", "config", "client", "log", "machine", "metadata",
         ],
     ),
     (
         "replica",
         &[
-            "base", "os", "protocol", "config", "security", "log", "metadata",
+            "base", "os", "protocol", "config", "client", "security", "log", "metadata",
         ],
     ),
     (
         "coordinator",
         &[
-            "base", "os", "protocol", "config", "machine", "metadata", "replica",
+            "base", "os", "protocol", "config", "client", "machine", "metadata", "replica",
         ],
     ),
     ("net", &["base", "os", "protocol", "config", "security"]),
@@ -53,6 +55,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "os",
             "protocol",
             "config",
+            "client",
             "security",
             "log",
             "machine",
@@ -71,6 +74,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "os",
             "protocol",
             "config",
+            "client",
             "security",
             "log",
             "machine",
@@ -86,11 +90,18 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "cli",
         &[
-            "base", "os", "protocol", "config", "client", "log", "metadata", "quorum", "server",
-            "tools",
+            "base", "os", "protocol", "config", "client", "security", "log", "metadata", "quorum",
+            "server", "tools",
         ],
     ),
+    ("sim", &["os", "protocol", "config", "client", "server"]),
 ];
+
+/// Directories whose files and folders do not import each other in a circle.
+const WITHOUT_CIRCLES: &[&str] = &["log", "replica", "coordinator", "api"];
+
+/// Directories whose faults are enums, which only `api/errors.rs` turns into Kafka's error codes.
+const WITHOUT_ERROR_CODES: &[&str] = &["log", "replica"];
 
 /// Modules that only compute: they use no async runtime, do not wait and do not access the system.
 const PURE_MODULES: &[&str] = &[
@@ -99,13 +110,18 @@ const PURE_MODULES: &[&str] = &[
     "metadata",
     "controller",
     "coordinator/group",
+    "coordinator/txn/",
     "log/validator.rs",
     "log/leader_epochs.rs",
     "log/producers/mod.rs",
     "machine/mod.rs",
     "protocol/codec.rs",
     "protocol/error.rs",
+    "replica/fetch_state.rs",
+    "replica/follower_progress.rs",
     "replica/isr.rs",
+    "replica/leadership.rs",
+    "replica/withdrawal.rs",
 ];
 const IMPURE_WORDS: &[&str] = &["tokio::", ".await", "crate::os"];
 
@@ -215,6 +231,127 @@ fn directories_import_only_what_the_table_allows() {
             if is_layer && target != dir && !imports.contains(&target) {
                 wrong.push(format!("{} imports {target}", source.name));
             }
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+/// The imports among the files and folders of a directory, such as `clean` and `read` in `log`.
+type Imports = BTreeMap<String, BTreeSet<String>>;
+
+/// Returns the imports among the files and folders in `dir`, whose `mod.rs` is left out.
+fn imports_within(dir: &str, sources: &[Source]) -> Imports {
+    let mut imports = Imports::new();
+    for source in sources {
+        let Some((top, rest)) = source.name.split_once('/') else {
+            continue;
+        };
+        let mut path: Vec<&str> = rest.trim_end_matches(".rs").split('/').collect();
+        let module = path[0].to_owned();
+        if top != dir || module == "mod" {
+            continue;
+        }
+        path.retain(|name| *name != "mod");
+        let within = imports.entry(module).or_default();
+        within.extend(first_names(&source.code, &format!("crate::{dir}::")));
+        let up = "super::".repeat(path.len());
+        within.extend(first_names(&source.code, &up));
+    }
+    let modules: BTreeSet<String> = imports.keys().cloned().collect();
+    for (module, imported) in &mut imports {
+        imported.retain(|name| name != module && modules.contains(name));
+    }
+    imports
+}
+
+/// The names that directly follow the path `start`, alone or in braces.
+fn first_names(code: &str, start: &str) -> Vec<String> {
+    let name = |text: &str| {
+        let is_part = |c: &char| c.is_alphanumeric() || *c == '_';
+        text.trim_start().chars().take_while(is_part).collect()
+    };
+    let mut names = Vec::new();
+    for (at, _) in code.match_indices(start) {
+        let is_longer_path = code[..at].ends_with("::");
+        let rest = &code[at + start.len()..];
+        match rest.strip_prefix('{') {
+            _ if is_longer_path || rest.starts_with("super::") => {}
+            None => names.push(name(rest)),
+            Some(list) => {
+                let list = list.split('}').next().unwrap_or_default();
+                names.extend(list.split(',').map(name));
+            }
+        }
+    }
+    names
+}
+
+/// Returns modules of which each imports the next, and the last the first.
+fn find_circle(mut imports: Imports) -> Option<Vec<String>> {
+    // Modules that import nothing are in no circle. Without them, others import nothing either.
+    while let Some(leaf) = imports.iter().find(|(_, imported)| imported.is_empty()) {
+        let leaf = leaf.0.clone();
+        imports.remove(&leaf);
+        for imported in imports.values_mut() {
+            imported.remove(&leaf);
+        }
+    }
+    let mut path = vec![imports.keys().next()?.clone()];
+    loop {
+        let next = imports[path.last()?].first()?.clone();
+        if let Some(start) = path.iter().position(|module| *module == next) {
+            return Some(path.split_off(start));
+        }
+        path.push(next);
+    }
+}
+
+#[test]
+fn modules_do_not_import_each_other_in_a_circle() {
+    let sources = sources();
+    let circles = WITHOUT_CIRCLES.iter().filter_map(|dir| {
+        let imports = imports_within(dir, &sources);
+        assert!(imports.values().any(|imported| !imported.is_empty()));
+        Some(format!("{dir}: {}", find_circle(imports)?.join(" -> ")))
+    });
+    let circles: Vec<_> = circles.collect();
+    assert!(circles.is_empty(), "{circles:#?}");
+}
+
+#[test]
+fn circles_are_found() {
+    let source = |name: &str, code: &str| Source {
+        name: name.to_owned(),
+        text: String::new(),
+        code: code.to_owned(),
+    };
+    let mut sources = vec![
+        source("log/mod.rs", "use clean::Job;"),
+        source(
+            "log/clean/mod.rs",
+            "use super::{\n    read::Reader, segment};",
+        ),
+        source(
+            "log/clean/swap.rs",
+            "use super::Job; use super::super::roll;",
+        ),
+        source("log/read.rs", "use super::segment::Segment;"),
+        source("log/roll.rs", "use crate::log::read;"),
+        source("log/segment.rs", "use crate::base::clean;"),
+    ];
+    assert_eq!(find_circle(imports_within("log", &sources)), None);
+    sources[5].code = "fn open() { crate::log::clean::run() }".to_owned();
+    let circle = find_circle(imports_within("log", &sources));
+    assert_eq!(circle.unwrap(), ["clean", "read", "segment"]);
+}
+
+#[test]
+fn only_the_api_knows_the_error_codes_of_faults() {
+    let mut wrong = Vec::new();
+    for source in sources() {
+        let dir = source.name.split('/').next().unwrap_or_default();
+        if WITHOUT_ERROR_CODES.contains(&dir) && source.code.contains("ErrorCode") {
+            wrong.push(source.name);
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");

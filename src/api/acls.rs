@@ -12,10 +12,11 @@ use kafka_protocol::messages::{
     DescribeAclsRequest, DescribeAclsResponse,
 };
 
-use super::context::RequestContext;
+use super::context::NodeContext;
 use super::serve::{Refuse, Reply};
 use super::text::error_message;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::Operation;
 
 impl Refuse for CreateAclsRequest {
     type Response = CreateAclsResponse;
@@ -41,26 +42,29 @@ impl Refuse for DeleteAclsRequest {
 
 /// Refuses to list access control entries.
 pub(super) async fn describe(
-    _: RequestContext,
+    ctx: NodeContext,
     _: Arc<DescribeAclsRequest>,
 ) -> Result<Reply<DescribeAclsResponse>, Refusal> {
+    ctx.authorize_on_cluster(Operation::Describe)?;
     let message = "No Authorizer is configured on the broker";
     Err(Refusal::new(ErrorCode::SecurityDisabled, message))
 }
 
 /// Refuses to create access control entries, which nothing would enforce.
 pub(super) async fn create(
-    _: RequestContext,
+    ctx: NodeContext,
     _: Arc<CreateAclsRequest>,
 ) -> Result<Reply<CreateAclsResponse>, Refusal> {
+    ctx.authorize_on_cluster(Operation::Alter)?;
     Err(no_authorizer())
 }
 
 /// Refuses to delete access control entries, including those in metadata written by Kafka.
 pub(super) async fn delete(
-    _: RequestContext,
+    ctx: NodeContext,
     _: Arc<DeleteAclsRequest>,
 ) -> Result<Reply<DeleteAclsResponse>, Refusal> {
+    ctx.authorize_on_cluster(Operation::Alter)?;
     Err(no_authorizer())
 }
 

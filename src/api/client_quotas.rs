@@ -8,13 +8,13 @@ use std::sync::Arc;
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
 use kafka_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use kafka_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
-use kafka_protocol::protocol::StrBytes;
 
 use super::context::RequestContext;
 use super::serve::{Refuse, Reply};
-use super::text::{error_message, invalid_request};
+use super::text::{invalid_request, specific_error_message, to_str_bytes};
 use crate::metadata::image::quotas::QuotaEntity;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{Operation, Resource};
 
 const USER: &str = "user";
 const CLIENT_ID: &str = "client-id";
@@ -26,7 +26,7 @@ impl Refuse for DescribeClientQuotasRequest {
     fn refuse(&self, _version: i16, refusal: &Refusal) -> DescribeClientQuotasResponse {
         DescribeClientQuotasResponse::default()
             .with_error_code(refusal.code.code())
-            .with_error_message(error_message(refusal))
+            .with_error_message(specific_error_message(refusal))
             .with_entries(None)
     }
 }
@@ -36,6 +36,7 @@ pub(super) async fn describe(
     ctx: RequestContext,
     request: Arc<DescribeClientQuotasRequest>,
 ) -> Result<Reply<DescribeClientQuotasResponse>, Refusal> {
+    ctx.authorize(Operation::DescribeConfigs, Resource::Cluster)?;
     let filter = EntityFilter::new(&request)?;
     let quotas = ctx.image().quotas.sorted().into_iter();
     let entries = quotas
@@ -47,7 +48,7 @@ pub(super) async fn describe(
 }
 
 fn to_entry_data(entity: &QuotaEntity, quotas: &BTreeMap<String, f64>) -> EntryData {
-    let text = |text: &String| StrBytes::from_string(text.clone());
+    let text = |text: &String| to_str_bytes(text);
     let entity = entity.iter().map(|(kind, name)| {
         EntityData::default()
             .with_entity_type(text(kind))
@@ -150,12 +151,11 @@ mod tests {
         components: &[(&str, i8, Option<&str>)],
         strict: bool,
     ) -> DescribeClientQuotasRequest {
-        let text = |text: &str| StrBytes::from_string(text.to_owned());
         let components = components.iter().map(|(kind, match_type, name)| {
             ComponentData::default()
-                .with_entity_type(text(kind))
+                .with_entity_type(to_str_bytes(kind))
                 .with_match_type(*match_type)
-                .with_match(name.map(text))
+                .with_match(name.map(to_str_bytes))
         });
         DescribeClientQuotasRequest::default()
             .with_components(components.collect())

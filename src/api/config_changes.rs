@@ -3,8 +3,7 @@
 //! - IncrementalAlterConfigs changes single options of a resource (KIP-339). AlterConfigs replaces
 //!   all of them, and does not support loggers.
 //! - The broker that receives a request checks it and the options of brokers first, and changes its
-//!   own loggers (ConfigAdminManager.preprocess). Everything else is sent to the controller. On a
-//!   controller's listener, the controller also checks the options of brokers.
+//!   own loggers (ConfigAdminManager.preprocess). It forwards everything else to the controller.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,20 +13,31 @@ use kafka_protocol::messages::{
     IncrementalAlterConfigsResponse, alter_configs_response, incremental_alter_configs_response,
 };
 
-use super::context::RequestContext;
+use super::configs::authorize_options;
+use super::context::{NodeContext, RequestContext};
+use super::controller::ControllerContext;
 use super::loggers;
 use super::serve::{Refuse, Reply};
 use super::text::{config_refusal, invalid_request, specific_error_message};
 use crate::config::alter::{self, BrokerTarget, ConfigChange, ConfigOp, ResourceKind};
-use crate::config::{ConfigError, OptionValues};
-use crate::controller::Controller;
+use crate::config::{BrokerConfig, ConfigError, OptionValues};
+use crate::controller::configs::{DUPLICATE_CONFIG, DUPLICATE_RESOURCE};
 use crate::controller::requests::{AlterConfigs, IncrementalAlterConfigs, NamedValues};
-use crate::machine::request::Request;
 use crate::metadata::image::configs::{Resource, ResourceType};
+use crate::os::tasks;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{self, Operation};
 use crate::security::session::ListenerKind;
 
 type Outcome = Result<(), Refusal>;
+
+/// What the controller must still do for a resource that this broker has checked.
+struct Checked<T> {
+    resource: Resource,
+    changes: T,
+    /// The options of this broker after the change, if its own options change.
+    broker_config: Option<BrokerConfig>,
+}
 
 /// The type code and the name of a resource in a request.
 type ResourceKey<'a> = (i8, &'a str);
@@ -39,10 +49,61 @@ struct OptionChange<'a> {
     value: Option<&'a str>,
 }
 
-/// Declares a function that creates a response from the outcomes of all resources, and implements
-/// [`Refuse`] with it. The responses of both APIs have the same fields, but different types.
-macro_rules! resource_responses {
-    ($request:ident, $response:ident, $module:ident, $create:ident) => {
+/// The resources of a request after this node has checked them.
+struct CheckedRequest<'a, T> {
+    keys: Vec<ResourceKey<'a>>,
+    /// The outcome for each resource; `None` if the controller decides.
+    outcomes: Vec<Option<Outcome>>,
+    /// The resources about which the controller decides, with their changes.
+    remaining: Vec<(Resource, T)>,
+}
+
+/// Declares the handlers of an API on a broker and on a controller. The messages of both APIs have
+/// the same fields, but different types.
+macro_rules! handlers {
+    ($request:ident, $response:ident, $module:ident, $create:ident, $check:ident, $forward:ident, $execute:ident, $event:ident) => {
+        pub(super) async fn $forward(
+            ctx: RequestContext,
+            request: Arc<$request>,
+        ) -> Result<Reply<$response>, Refusal> {
+            let checked = $check(&ctx, &request).await;
+            let resources = request.resources.iter().zip(&checked.outcomes);
+            let remaining = resources.filter(|(_, outcome)| outcome.is_none());
+            let forwarded = $request::default()
+                .with_resources(remaining.map(|(it, _)| it.clone()).collect())
+                .with_validate_only(request.validate_only);
+            let responses = match forwarded.resources.is_empty() {
+                true => Vec::new(),
+                false => ctx.forward(&forwarded, ctx.version).await?.responses,
+            };
+            let decided = responses.into_iter().filter_map(|it| {
+                let kind = ResourceType::from_code(it.resource_type)?;
+                let message = it.error_message.map(|text| text.to_string().into());
+                let outcome = ErrorCode::check(it.error_code);
+                let outcome = outcome.map_err(|code| Refusal { code, message });
+                Some((Resource::new(kind, it.resource_name.as_str()), outcome))
+            });
+            let outcomes = merge_outcomes(&checked.keys, checked.outcomes, decided.collect());
+            Ok($create(&request, outcomes).into())
+        }
+
+        pub(super) async fn $execute(
+            ctx: ControllerContext,
+            request: Arc<$request>,
+        ) -> Result<Reply<$response>, Refusal> {
+            let checked = $check(&ctx, &request).await;
+            let event = $event {
+                resources: checked.remaining,
+                validate_only: request.validate_only,
+            };
+            let decided = match event.resources.is_empty() {
+                true => Vec::new(),
+                false => ctx.send_to_controller(event).await?,
+            };
+            let outcomes = merge_outcomes(&checked.keys, checked.outcomes, decided);
+            Ok($create(&request, outcomes).into())
+        }
+
         impl Refuse for $request {
             type Response = $response;
 
@@ -66,23 +127,31 @@ macro_rules! resource_responses {
     };
 }
 
-resource_responses!(
+handlers!(
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
     incremental_alter_configs_response,
-    incremental_alter_response
+    incremental_alter_response,
+    check_incremental_alter,
+    forward_incremental_alter,
+    incremental_alter,
+    IncrementalAlterConfigs
 );
-resource_responses!(
+handlers!(
     AlterConfigsRequest,
     AlterConfigsResponse,
     alter_configs_response,
-    alter_response
+    alter_response,
+    check_alter,
+    forward_alter,
+    alter,
+    AlterConfigs
 );
 
-pub(super) async fn incremental_alter(
-    ctx: RequestContext,
-    request: Arc<IncrementalAlterConfigsRequest>,
-) -> Result<Reply<IncrementalAlterConfigsResponse>, Refusal> {
+async fn check_incremental_alter<'a>(
+    ctx: &NodeContext,
+    request: &'a IncrementalAlterConfigsRequest,
+) -> CheckedRequest<'a, Vec<ConfigChange>> {
     let validate_only = request.validate_only;
     let resources = request.resources.iter().map(|resource| {
         let key = (resource.resource_type, resource.resource_name.as_str());
@@ -94,20 +163,15 @@ pub(super) async fn incremental_alter(
         (key, changes.collect())
     });
     let check = |key: ResourceKey<'_>, changes: Vec<OptionChange<'_>>| {
-        check_changed_resource(&ctx, key, &changes, validate_only)
+        check_changed_resource(ctx, key, &changes, validate_only)
     };
-    let controller_request = |resources| IncrementalAlterConfigs {
-        resources,
-        validate_only,
-    };
-    let outcomes = change_resources(&ctx, resources.collect(), check, controller_request).await?;
-    Ok(incremental_alter_response(&request, outcomes).into())
+    check_resources(ctx, resources.collect(), check).await
 }
 
-pub(super) async fn alter(
-    ctx: RequestContext,
-    request: Arc<AlterConfigsRequest>,
-) -> Result<Reply<AlterConfigsResponse>, Refusal> {
+async fn check_alter<'a>(
+    ctx: &NodeContext,
+    request: &'a AlterConfigsRequest,
+) -> CheckedRequest<'a, NamedValues<String>> {
     let resources = request.resources.iter().map(|resource| {
         let key = (resource.resource_type, resource.resource_name.as_str());
         let options = resource.configs.iter().map(|config| {
@@ -117,31 +181,20 @@ pub(super) async fn alter(
         (key, options.collect())
     });
     let check = |key: ResourceKey<'_>, options: NamedValues<String>| {
-        let resource = check_replaced_resource(&ctx, key, &options)?;
-        Ok(Some((resource, options)))
+        check_replaced_resource(ctx, key, options).map(Some)
     };
-    let controller_request = |resources| AlterConfigs {
-        resources,
-        validate_only: request.validate_only,
-    };
-    let outcomes = change_resources(&ctx, resources.collect(), check, controller_request).await?;
-    Ok(alter_response(&request, outcomes).into())
+    check_resources(ctx, resources.collect(), check).await
 }
 
-/// Checks each resource with `check_resource`, which returns what the controller must still do for
-/// it, sends that to the controller, and returns all outcomes in the order of the request.
-async fn change_resources<'a, T, U, A>(
-    ctx: &RequestContext,
+/// Checks each resource with `check_resource`, which returns what the controller must still do.
+async fn check_resources<'a, T, U>(
+    ctx: &NodeContext,
     resources: Vec<(ResourceKey<'a>, T)>,
-    check_resource: impl Fn(ResourceKey<'a>, T) -> Result<Option<(Resource, U)>, Refusal>,
-    controller_request: impl FnOnce(Vec<(Resource, U)>) -> A,
-) -> Result<Vec<Outcome>, Refusal>
-where
-    A: Request<Controller, Response = Result<Vec<(Resource, Outcome)>, Refusal>>,
-{
+    check_resource: impl Fn(ResourceKey<'a>, T) -> Result<Option<Checked<U>>, Refusal>,
+) -> CheckedRequest<'a, U> {
     let keys: Vec<ResourceKey<'_>> = resources.iter().map(|(key, _)| *key).collect();
     let mut outcomes = Vec::with_capacity(keys.len());
-    let mut forwarded = Vec::new();
+    let mut remaining = Vec::new();
     let mut times: HashMap<ResourceKey<'_>, usize> = HashMap::new();
     for key in &keys {
         *times.entry(*key).or_default() += 1;
@@ -149,44 +202,61 @@ where
     for (key, changes) in resources {
         let checked = match times[&key] {
             1 => check_resource(key, changes),
-            _ => Err(invalid_request("Each resource must appear at most once.")),
+            _ => Err(invalid_request(DUPLICATE_RESOURCE)),
         };
         outcomes.push(match checked {
             Ok(None) => Some(Ok(())),
-            Ok(Some(changes)) => {
-                forwarded.push(changes);
-                None
-            }
+            Ok(Some(checked)) => match check_tls(ctx, checked.broker_config).await {
+                Ok(()) => {
+                    remaining.push((checked.resource, checked.changes));
+                    None
+                }
+                Err(refusal) => Some(Err(refusal)),
+            },
             Err(refusal) => Some(Err(refusal)),
         });
     }
-    let controller_outcomes = if forwarded.is_empty() {
-        Vec::new()
-    } else {
-        let request = controller_request(forwarded);
-        ctx.send_to_controller(request).await?
+    CheckedRequest {
+        keys,
+        outcomes,
+        remaining,
+    }
+}
+
+/// Checks whether the listeners of this broker could use changed key stores and trust stores.
+async fn check_tls(ctx: &NodeContext, config: Option<BrokerConfig>) -> Outcome {
+    let tls = ctx.node.tls.clone();
+    let Some(config) = config.filter(|_| !tls.is_empty()) else {
+        return Ok(());
     };
-    Ok(merge_outcomes(&keys, outcomes, controller_outcomes))
+    let checked = tasks::spawn_blocking(move || tls.check(&config)).await;
+    let checked = checked.map_err(|_| Refusal::from(ErrorCode::UnknownServerError))?;
+    checked.map_err(|error| {
+        let error = alter::wrap_dynamic_error(&error.to_config_error());
+        config_refusal(error.into_invalid_request())
+    })
 }
 
 /// Checks the changes of one resource. Returns the changes that the controller must apply; `None`
 /// for loggers, which this broker has changed itself.
 fn check_changed_resource(
-    ctx: &RequestContext,
+    ctx: &NodeContext,
     (kind, name): ResourceKey<'_>,
     changes: &[OptionChange<'_>],
     validate_only: bool,
-) -> Result<Option<(Resource, Vec<ConfigChange>)>, Refusal> {
+) -> Result<Option<Checked<Vec<ConfigChange>>>, Refusal> {
     check_option_names(changes)?;
     let resource = Resource::new(parse_resource_type(kind)?, name);
+    let mut broker_config = None;
     match resource.kind {
         ResourceType::BrokerLogger => {
+            authorize_logger_changes(ctx)?;
             let changes = changes.iter().map(OptionChange::to_logger_change);
             loggers::alter(ctx, name, changes, validate_only)?;
             return Ok(None);
         }
         ResourceType::Broker if ctx.session.kind == ListenerKind::Broker => {
-            check_broker_options(ctx, name, |own| {
+            broker_config = check_broker_options(ctx, name, |own| {
                 let changes = to_config_changes(ResourceKind::Broker, changes)?;
                 alter::apply_changes(ResourceKind::Broker, own, &changes)
             })?;
@@ -196,6 +266,7 @@ fn check_changed_resource(
         | ResourceType::ClientMetrics
         | ResourceType::Group => {}
     }
+    authorize_changes(ctx, &resource)?;
     let kind = match resource.kind {
         ResourceType::Broker | ResourceType::BrokerLogger => ResourceKind::Broker,
         ResourceType::Topic => ResourceKind::Topic,
@@ -203,32 +274,58 @@ fn check_changed_resource(
         ResourceType::Group => ResourceKind::Group,
     };
     let changes = to_config_changes(kind, changes).map_err(config_refusal)?;
-    Ok(Some((resource, changes)))
+    Ok(Some(Checked {
+        resource,
+        changes,
+        broker_config,
+    }))
 }
 
 fn check_replaced_resource(
-    ctx: &RequestContext,
+    ctx: &NodeContext,
     (kind, name): ResourceKey<'_>,
-    options: &[(String, Option<String>)],
-) -> Result<Resource, Refusal> {
+    options: NamedValues<String>,
+) -> Result<Checked<NamedValues<String>>, Refusal> {
     let mut names: Vec<&str> = options.iter().map(|(name, _)| name.as_str()).collect();
     names.sort_unstable();
     if names.windows(2).any(|pair| pair[0] == pair[1]) {
-        return Err(invalid_request("Error due to duplicate config keys"));
+        return Err(invalid_request(DUPLICATE_CONFIG));
     }
-    let all = alter::replacement_values(options).map_err(config_refusal)?;
+    let all = alter::replacement_values(&options).map_err(config_refusal)?;
     let resource = Resource::new(parse_resource_type(kind)?, name);
+    let mut broker_config = None;
     match resource.kind {
         ResourceType::BrokerLogger => return Err(unknown_resource_type(kind)),
         ResourceType::Broker if ctx.session.kind == ListenerKind::Broker => {
-            check_broker_options(ctx, name, |_| Ok(all))?;
+            broker_config = check_broker_options(ctx, name, |_| Ok(all))?;
         }
         ResourceType::Broker
         | ResourceType::Topic
         | ResourceType::ClientMetrics
         | ResourceType::Group => {}
     }
-    Ok(resource)
+    authorize_changes(ctx, &resource)?;
+    Ok(Checked {
+        resource,
+        changes: options,
+        broker_config,
+    })
+}
+
+/// Kafka's controller checks this permission, after the broker has checked the changes.
+fn authorize_changes(ctx: &NodeContext, resource: &Resource) -> Outcome {
+    let allowed = authorize_options(ctx, Operation::AlterConfigs, resource);
+    allowed.map_err(|code| Refusal::new(code, code.message()))
+}
+
+/// Loggers belong to the node that received the request, and each kind of node needs another
+/// permission.
+fn authorize_logger_changes(ctx: &NodeContext) -> Outcome {
+    let operation = match ctx.session.kind {
+        ListenerKind::Broker => Operation::AlterConfigs,
+        ListenerKind::Controller => Operation::ClusterAction,
+    };
+    Ok(ctx.authorize(operation, acl::Resource::Cluster)?)
 }
 
 impl<'a> OptionChange<'a> {
@@ -274,13 +371,14 @@ fn to_config_changes(
     changes.collect()
 }
 
-/// Checks changed dynamic options of this broker, or of all brokers if `name` is empty.
+/// Checks changed dynamic options of this broker, or of all brokers if `name` is empty. Returns the
+/// options of this broker after a change of its own.
 fn check_broker_options(
-    ctx: &RequestContext,
+    ctx: &NodeContext,
     name: &str,
     change: impl FnOnce(&OptionValues) -> Result<OptionValues, ConfigError>,
-) -> Outcome {
-    let options = ctx.broker.options.current();
+) -> Result<Option<BrokerConfig>, Refusal> {
+    let options = ctx.node.options.current();
     let (target, own) = if name.is_empty() {
         (BrokerTarget::Cluster, &options.layers.cluster)
     } else {
@@ -288,7 +386,9 @@ fn check_broker_options(
         (BrokerTarget::Node, &options.layers.node)
     };
     let after = change(&own.0).map_err(config_refusal)?;
-    alter::check_broker(target, &after, &options.layers, &options.config).map_err(config_refusal)
+    let config = alter::check_broker(target, &after, &options.layers, &options.config);
+    let config = config.map_err(config_refusal)?;
+    Ok(Some(config).filter(|_| target == BrokerTarget::Node))
 }
 
 fn parse_resource_type(kind: i8) -> Result<ResourceType, Refusal> {

@@ -17,7 +17,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::context::RequestContext;
+use super::context::NodeContext;
 use super::loggers;
 use super::serve::{Refuse, Reply};
 use super::text::{error_message, invalid_request};
@@ -27,6 +27,7 @@ use crate::config::options::EffectiveOptions;
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::metadata::names;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{self, Operation};
 
 impl Refuse for DescribeConfigsRequest {
     type Response = DescribeConfigsResponse;
@@ -39,7 +40,7 @@ impl Refuse for DescribeConfigsRequest {
 }
 
 pub(super) async fn describe(
-    ctx: RequestContext,
+    ctx: NodeContext,
     request: Arc<DescribeConfigsRequest>,
 ) -> Result<Reply<DescribeConfigsResponse>, Refusal> {
     let known =
@@ -51,7 +52,7 @@ pub(super) async fn describe(
     {
         return Err(ErrorCode::InvalidRequest.into());
     }
-    let options = ctx.broker.options.current();
+    let options = ctx.node.options.current();
     // Duplicates in a request are described once, since a description is much larger than a name.
     let mut seen = HashSet::new();
     let distinct = request.resources.iter().filter(|resource| {
@@ -73,40 +74,59 @@ pub(super) async fn describe(
         .into())
 }
 
+/// Returns an error if the client may not describe or change the options of a resource. Those of
+/// brokers and of client metrics belong to the cluster.
+pub(super) fn authorize_options(
+    ctx: &NodeContext,
+    operation: Operation,
+    resource: &Resource,
+) -> Result<(), ErrorCode> {
+    let resource = match resource.kind {
+        ResourceType::Topic => acl::Resource::Topic(&resource.name),
+        ResourceType::Group => acl::Resource::Group(&resource.name),
+        ResourceType::Broker | ResourceType::BrokerLogger | ResourceType::ClientMetrics => {
+            acl::Resource::Cluster
+        }
+    };
+    ctx.authorize(operation, resource)
+}
+
 fn describe_resource(
-    ctx: &RequestContext,
+    ctx: &NodeContext,
     options: &EffectiveOptions,
     requested: &DescribeConfigsResource,
 ) -> Result<Vec<ConfigEntry>, Refusal> {
     let name = requested.resource_name.as_str();
-    let own = |kind| own_options(ctx, &Resource::new(kind, name));
+    // As in Kafka, an unknown resource type fails the whole request.
+    let kind = ResourceType::from_code(requested.resource_type).ok_or(ErrorCode::InvalidRequest)?;
+    let resource = Resource::new(kind, name);
+    authorize_options(ctx, Operation::DescribeConfigs, &resource)?;
+    let own = own_options(ctx, &resource);
     let (layers, config) = (&options.layers, &options.config);
-    let all = match ResourceType::from_code(requested.resource_type) {
-        Some(ResourceType::Topic) => {
+    let all = match kind {
+        ResourceType::Topic => {
             names::validate_topic_name(name)?;
             if ctx.image().topics.topic_by_name(name).is_none() {
                 return Err(Refusal::new(ErrorCode::UnknownTopicOrPartition, ""));
             }
-            describe::describe_topic(&own(ResourceType::Topic), layers, config)
+            describe::describe_topic(&own, layers, config)
         }
-        Some(ResourceType::Broker) if name.is_empty() => describe::describe_cluster_default(layers),
-        Some(ResourceType::Broker) => {
+        ResourceType::Broker if name.is_empty() => describe::describe_cluster_default(layers),
+        ResourceType::Broker => {
             let expected = |own| format!("broker id, expected {own} or empty string,");
             ctx.check_own_id(name, "Broker", expected)?;
             describe::describe_node(layers, config)
         }
-        Some(ResourceType::BrokerLogger) => loggers::describe(ctx, name)?,
-        Some(ResourceType::ClientMetrics) if name.is_empty() => {
+        ResourceType::BrokerLogger => loggers::describe(ctx, name)?,
+        ResourceType::ClientMetrics if name.is_empty() => {
             let message = "Client metrics subscription name must not be empty";
             return Err(invalid_request(message));
         }
-        Some(kind @ ResourceType::ClientMetrics) => describe::describe_client_metrics(&own(kind)),
-        Some(ResourceType::Group) if name.is_empty() => {
+        ResourceType::ClientMetrics => describe::describe_client_metrics(&own),
+        ResourceType::Group if name.is_empty() => {
             return Err(invalid_request("Group name must not be empty"));
         }
-        Some(kind @ ResourceType::Group) => describe::describe_group(&own(kind), config),
-        // As in Kafka, an unknown resource type fails the whole request.
-        None => return Err(ErrorCode::InvalidRequest.into()),
+        ResourceType::Group => describe::describe_group(&own, config),
     };
     let keys = requested.configuration_keys.iter().flatten();
     let keys: Vec<String> = keys.map(|key| key.to_string()).collect();
@@ -114,7 +134,7 @@ fn describe_resource(
 }
 
 /// The options that are set for a resource itself.
-pub(super) fn own_options(ctx: &RequestContext, resource: &Resource) -> OptionValues {
+pub(super) fn own_options(ctx: &NodeContext, resource: &Resource) -> OptionValues {
     let own = ctx.image().configs.options_of(resource);
     own.map_or_else(OptionValues::new, |own| OptionValues::clone(own))
 }
@@ -183,12 +203,13 @@ const ALL_RESOURCE_TYPES: [ResourceType; 5] = [
 ];
 
 pub(super) async fn list_resources(
-    ctx: RequestContext,
+    ctx: NodeContext,
     request: Arc<ListConfigResourcesRequest>,
 ) -> Result<Reply<ListConfigResourcesResponse>, Refusal> {
     let requested: BTreeSet<i8> = request.resource_types.iter().copied().collect();
     let requested = requested.into_iter().map(ResourceType::from_code);
     let requested: Option<Vec<ResourceType>> = requested.collect();
+    ctx.authorize(Operation::DescribeConfigs, acl::Resource::Cluster)?;
     let kinds = match requested.ok_or(ErrorCode::UnsupportedVersion)? {
         _ if ctx.version == 0 => vec![ResourceType::ClientMetrics],
         all if all.is_empty() => ALL_RESOURCE_TYPES.to_vec(),
@@ -211,7 +232,7 @@ pub(super) async fn list_resources(
 }
 
 /// The names of resources of one type; client metrics and groups only if they have an option set.
-fn resource_names(ctx: &RequestContext, kind: ResourceType) -> Vec<String> {
+fn resource_names(ctx: &NodeContext, kind: ResourceType) -> Vec<String> {
     let image = ctx.image();
     match kind {
         ResourceType::Topic => {

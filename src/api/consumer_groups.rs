@@ -22,7 +22,6 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::access::{ALL_GROUP_OPERATIONS, operations_if};
 use super::context::RequestContext;
 use super::serve::{Refuse, Reply};
 use super::text::{specific_error_message, to_arc_str, to_str_bytes, topic_name};
@@ -34,10 +33,11 @@ use crate::coordinator::group::consumer_requests::{
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::features::GROUP_VERSION;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{Operation, Resource};
 
 /// Refuses a request while the consumer group protocol is disabled.
 fn check_protocol_enabled(ctx: &RequestContext) -> Result<(), Refusal> {
-    let config = ctx.broker.options.startup_config();
+    let config = ctx.node.options.startup_config();
     if config.serves_group_protocol("consumer")
         && ctx.image().features.feature_level(GROUP_VERSION) > 0
     {
@@ -53,7 +53,11 @@ pub(super) async fn heartbeat(
     request: Arc<ConsumerGroupHeartbeatRequest>,
 ) -> Result<Reply<ConsumerGroupHeartbeatResponse>, Refusal> {
     check_protocol_enabled(&ctx)?;
+    ctx.authorize(Operation::Read, Resource::Group(&request.group_id))?;
     let topics = request.subscribed_topic_names.as_ref();
+    for topic in topics.into_iter().flatten() {
+        ctx.authorize(Operation::Describe, Resource::Topic(topic))?;
+    }
     let owned = request.topic_partitions.as_ref();
     let to_owned = |it: &OwnedPartitions| (TopicId(it.topic_id.into()), it.partitions.clone());
     let group_request = ConsumerHeartbeat {
@@ -69,6 +73,7 @@ pub(super) async fn heartbeat(
         owned: owned.map(|topics| topics.iter().map(to_owned).collect()),
         client: ctx.client(),
         must_have_id: ctx.version >= 1,
+        visible_topics: ctx.visible_topics(),
     };
     let group = group_request.group.clone();
     let heartbeat = ctx.broker.groups.send(&group, group_request).await??;
@@ -106,23 +111,44 @@ pub(super) async fn describe(
     request: Arc<ConsumerGroupDescribeRequest>,
 ) -> Result<Reply<ConsumerGroupDescribeResponse>, Refusal> {
     check_protocol_enabled(&ctx)?;
-    let ids = &request.group_ids;
+    let (ids, refused) = ctx.authorize_groups(Operation::Describe, &request.group_ids);
+    let refused = refused.iter();
+    let refused = refused.map(|(id, code)| refused_group(id, &(*code).into()));
     let describe = |groups| DescribeConsumerGroups { groups };
-    let described = ctx.send_to_groups(ids, describe).await;
-    let operations = operations_if(request.include_authorized_operations, ALL_GROUP_OPERATIONS);
-    let results = ids.iter().zip(described).map(|(id, described)| {
+    let described = ctx.send_to_groups(&ids, describe).await;
+    let described = ids.iter().zip(described).map(|(id, described)| {
         let described = match id.is_empty() {
             true => Err(ErrorCode::InvalidGroupId.into()),
             false => described.map_err(Refusal::from_code).and_then(|it| it),
         };
         match described {
             Err(refusal) => refused_group(id, &refusal),
-            Ok(group) => described_group(&ctx, id, &group).with_authorized_operations(operations),
+            Ok(group) if !has_visible_topics(&ctx, &group) => {
+                let message = "The group has described topic(s) that the client is not authorized \
+                               to describe.";
+                refused_group(
+                    id,
+                    &Refusal::new(ErrorCode::TopicAuthorizationFailed, message),
+                )
+            }
+            Ok(group) => {
+                let requested = request.include_authorized_operations;
+                let operations = ctx.operations_if(requested, Resource::Group(id));
+                described_group(&ctx, id, &group).with_authorized_operations(operations)
+            }
         }
     });
     Ok(ConsumerGroupDescribeResponse::default()
-        .with_groups(results.collect())
+        .with_groups(refused.chain(described).collect())
         .into())
+}
+
+/// Whether the client may see all topics that are assigned to the members of a group.
+fn has_visible_topics(ctx: &RequestContext, group: &DescribedConsumerGroup) -> bool {
+    let members = group.members.iter();
+    let ids = members.flat_map(|it| it.assigned.keys().chain(it.target.keys()));
+    let mut topics = ids.filter_map(|id| ctx.image().topics.topic_by_id(*id));
+    topics.all(|topic| ctx.visible(Resource::Topic(&topic.name)))
 }
 
 fn refused_group(id: &GroupId, refusal: &Refusal) -> DescribedGroup {

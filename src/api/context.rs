@@ -1,7 +1,8 @@
-//! What request handlers use: the request's session, the cluster metadata and the broker's
-//! services.
+//! What request handlers use: the request's session, the cluster metadata and the services of the
+//! node and its broker. `controller.rs` has those of the controller.
 
-use std::sync::{Arc, Weak};
+use std::ops::Deref;
+use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::messages::GroupId;
@@ -9,23 +10,26 @@ use kafka_protocol::protocol::StrBytes;
 use tokio::sync::watch;
 
 use crate::base::NodeId;
+use crate::client::ControllerChannel;
 use crate::config::options::Options;
-use crate::controller::Controller;
 use crate::coordinator::group::GroupMachine;
 use crate::coordinator::group::requests::Client;
 use crate::coordinator::group_coordinator::GroupCoordinator;
+use crate::coordinator::txn_coordinator::TxnCoordinator;
 use crate::machine::request::Request;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::view::BrokerAddress;
 use crate::protocol::error::{ErrorCode, Refusal};
-use crate::quorum::{PublishedImage, Quorum};
+use crate::quorum::{PublishedImage, QuorumView};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
+use crate::security::authorizer::Authorizer;
+use crate::security::quota::Quotas;
 use crate::security::session::Session;
+use crate::security::tls::TlsListeners;
 
-use super::controller::ActiveController;
-use super::fetch::session::FetchSessionCache;
-use super::producers::ProducerIdPool;
+use super::fetch_session::FetchSessionCache;
+use super::producer_ids::ProducerIdPool;
 use super::reachability::{self, ReachabilityHints, ip_to_string};
 use super::text::{invalid_request, to_arc_str};
 use crate::os::tasks::Tasks;
@@ -33,26 +37,35 @@ use crate::os::tasks::Tasks;
 /// The longest time that a response waits until this broker has applied the controller's change.
 const METADATA_WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// The services of a running broker, shared by all requests.
-pub(crate) struct BrokerServices {
+/// The services that a broker and a controller each have.
+pub(crate) struct NodeServices {
     pub(crate) node_id: NodeId,
     pub(crate) cluster_id: String,
     pub(crate) options: Arc<Options>,
+    pub(crate) tls: TlsListeners,
     /// The listeners of this node whose advertised address has no host.
     pub(crate) listeners_without_host: Vec<String>,
     pub(crate) metadata: watch::Receiver<PublishedImage>,
-    pub(crate) controller: ActiveController,
-    /// The metadata quorum; weak, since the node alone decides when it is dropped.
-    pub(crate) quorum: Weak<Quorum>,
-    /// The high watermark of the metadata log.
-    pub(crate) committed_end_offset: watch::Receiver<i64>,
+    pub(crate) quorum: QuorumView,
     /// Signals that the node is stopping; pending requests then end early.
     pub(crate) shutdown: Tasks,
+    /// Decides what clients may do; `None` if they may do everything.
+    pub(crate) authorizer: Option<Arc<dyn Authorizer>>,
+    /// Decides which clients are throttled; `None` if none is.
+    pub(crate) quotas: Option<Arc<dyn Quotas>>,
+}
+
+/// The services of a running broker, shared by all requests.
+pub(crate) struct BrokerServices {
+    pub(crate) node: Arc<NodeServices>,
+    pub(crate) broker_epoch: i64,
+    pub(crate) controller: ControllerChannel,
     pub(crate) replicas: Arc<ReplicaManager>,
     pub(crate) groups: Arc<GroupCoordinator>,
+    pub(crate) transactions: Arc<TxnCoordinator>,
     pub(crate) producer_ids: ProducerIdPool,
     pub(crate) fetch_sessions: FetchSessionCache,
-    pub(crate) reachability: ReachabilityHints,
+    pub(crate) reachability: Arc<ReachabilityHints>,
 }
 
 /// The address of a node, as the requesting client sees it.
@@ -66,8 +79,8 @@ pub(crate) struct NodeAddress {
 
 /// The context of one request: its client, its version, and the cluster metadata when it began.
 #[derive(Clone)]
-pub(crate) struct RequestContext {
-    pub(crate) broker: Arc<BrokerServices>,
+pub(crate) struct NodeContext {
+    pub(crate) node: Arc<NodeServices>,
     pub(crate) session: Arc<Session>,
     pub(crate) version: i16,
     pub(crate) client_id: Option<StrBytes>,
@@ -75,7 +88,28 @@ pub(crate) struct RequestContext {
     pub(crate) metadata: PublishedImage,
 }
 
-impl RequestContext {
+/// The context of a request to a broker.
+#[derive(Clone)]
+pub(crate) struct RequestContext {
+    pub(crate) broker: Arc<BrokerServices>,
+    pub(crate) common: NodeContext,
+}
+
+impl Deref for RequestContext {
+    type Target = NodeContext;
+
+    fn deref(&self) -> &NodeContext {
+        &self.common
+    }
+}
+
+impl From<RequestContext> for NodeContext {
+    fn from(ctx: RequestContext) -> Self {
+        ctx.common
+    }
+}
+
+impl NodeContext {
     pub(crate) fn image(&self) -> &MetadataImage {
         &self.metadata.image
     }
@@ -121,8 +155,7 @@ impl RequestContext {
 
     /// The id of the active controller; -1 while there is none.
     pub(crate) fn active_controller(&self) -> i32 {
-        let quorum = self.broker.quorum.upgrade();
-        let leader = quorum.and_then(|quorum| quorum.leadership().borrow().leader);
+        let leader = self.node.quorum.leadership().borrow().leader;
         leader.map_or(-1, |id| id.0)
     }
 
@@ -139,38 +172,11 @@ impl RequestContext {
     /// The host at which the client can reach a listener of a node. If this node advertises no
     /// host, the host depends on where the client comes from.
     pub(super) fn client_visible_host(&self, node: NodeId, listener: &str, host: &str) -> String {
-        let mut without_host = self.broker.listeners_without_host.iter();
-        match node == self.broker.node_id && without_host.any(|name| name == listener) {
+        let mut without_host = self.node.listeners_without_host.iter();
+        match node == self.node.node_id && without_host.any(|name| name == listener) {
             true => reachability::host_for(&self.session),
             false => host.to_owned(),
         }
-    }
-
-    /// Sends a request to the controller, and waits until this broker has applied its changes.
-    pub(crate) async fn send_to_controller<T, A>(&self, request: A) -> Result<T, Refusal>
-    where
-        A: Request<Controller, Response = Result<T, Refusal>>,
-    {
-        let reply = self.broker.controller.send(request).await?;
-        let end = *self.broker.committed_end_offset.borrow();
-        let mut metadata = self.broker.metadata.clone();
-        let followed = metadata.wait_for(|published| published.end_offset >= end);
-        // After the timeout the response is sent anyway, since the change is committed.
-        let _ = tokio::time::timeout(METADATA_WAIT_MAX, followed).await;
-        Ok(reply)
-    }
-
-    /// The replica of a partition that this node hosts.
-    pub(super) fn hosted_partition(
-        &self,
-        topic: &str,
-        index: i32,
-    ) -> Result<Arc<Partition>, ErrorCode> {
-        let topic = self.image().topics.topic_by_name(topic);
-        let topic = topic
-            .filter(|topic| topic.partitions.contains_key(&index))
-            .ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        self.broker.replicas.partition_or_error(topic.id, index)
     }
 
     /// Refuses the name of a broker resource that is not the id of this broker. `kind` and
@@ -181,12 +187,27 @@ impl RequestContext {
         kind: &str,
         expected: impl FnOnce(NodeId) -> String,
     ) -> Result<(), Refusal> {
-        let own = self.broker.node_id;
+        let own = self.node.node_id;
         Err(invalid_request(match name.parse::<i32>() {
             Ok(id) if id == own.0 => return Ok(()),
             Ok(_) => format!("Unexpected {} but received {name}", expected(own)),
             Err(_) => format!("{kind} id must be an integer, but it is: {name}"),
         }))
+    }
+}
+
+impl RequestContext {
+    /// The replica of a partition that this node hosts.
+    pub(super) fn hosted_partition(
+        &self,
+        topic: &str,
+        index: i32,
+    ) -> Result<Arc<Partition>, ErrorCode> {
+        let topic = self.image().topics.topic_by_name(topic);
+        let topic = topic
+            .filter(|topic| topic.partitions.contains_key(&index))
+            .ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        Ok(self.broker.replicas.hosted_partition(topic.id, index)?)
     }
 
     /// The client, as DescribeGroups and ConsumerGroupDescribe show it.
@@ -231,4 +252,15 @@ impl RequestContext {
         }
         replies
     }
+}
+
+/// Waits until `metadata` contains the committed records before `end_offset`.
+pub(super) async fn wait_until_applied(
+    metadata: &watch::Receiver<PublishedImage>,
+    end_offset: i64,
+) {
+    let mut metadata = metadata.clone();
+    let applied = metadata.wait_for(|published| published.end_offset >= end_offset);
+    // After the timeout the response is sent anyway, since the change is committed.
+    let _ = tokio::time::timeout(METADATA_WAIT_MAX, applied).await;
 }

@@ -1,11 +1,98 @@
-//! Sends requests to the active controller.
+//! What the request handlers of a controller use.
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::watch;
 
+use super::context::{NodeContext, NodeServices, wait_until_applied};
 use crate::controller::Controller;
-use crate::machine::handle::Handle;
+use crate::machine::handle::{Handle, SendError};
 use crate::machine::request::Request;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::quorum::PublishedImage;
+use crate::security::acl::Operation;
+
+/// The services of a controller, whether it is active or not.
+pub(crate) struct ControllerServices {
+    pub(crate) node: Arc<NodeServices>,
+    pub(crate) active: ActiveController,
+    /// The metadata that the options and the broker of this node have applied.
+    pub(crate) applied: watch::Receiver<PublishedImage>,
+}
+
+/// How a request has reached the controller.
+pub(super) enum Origin {
+    Connection,
+    /// This node has sent the request to itself.
+    ThisNode,
+    /// A broker has forwarded the request. It tries another controller if this one was inactive.
+    Forwarded {
+        was_inactive: Arc<AtomicBool>,
+    },
+}
+
+/// The context of a request to a controller.
+pub(super) struct ControllerContext {
+    pub(super) controller: Arc<ControllerServices>,
+    pub(super) origin: Origin,
+    pub(super) common: NodeContext,
+}
+
+impl Deref for ControllerContext {
+    type Target = NodeContext;
+
+    fn deref(&self) -> &NodeContext {
+        &self.common
+    }
+}
+
+impl From<ControllerContext> for NodeContext {
+    fn from(ctx: ControllerContext) -> Self {
+        ctx.common
+    }
+}
+
+impl ControllerContext {
+    /// Refuses the request unless its sender may act as a node of the cluster.
+    pub(super) fn authorize_node(&self) -> Result<(), Refusal> {
+        match self.origin {
+            Origin::ThisNode => Ok(()),
+            Origin::Connection | Origin::Forwarded { .. } => {
+                self.authorize_on_cluster(Operation::ClusterAction)
+            }
+        }
+    }
+
+    /// Executes the request of a client. A client of this node can read the changes afterwards.
+    pub(super) async fn send_to_controller<T, A>(&self, request: A) -> Result<T, Refusal>
+    where
+        A: Request<Controller, Response = Result<T, Refusal>>,
+    {
+        let reply = match self.controller.active.send(request).await {
+            Err(refusal) if refusal.code == ErrorCode::NotController => Err(self.not_controller()),
+            reply => reply,
+        }?;
+        if matches!(self.origin, Origin::Connection) {
+            let end = *self.node.quorum.high_watermark().borrow();
+            wait_until_applied(&self.controller.applied, end).await;
+        }
+        Ok(reply)
+    }
+
+    /// The refusal of a controller that is not active, which a forwarding broker gets as well.
+    pub(super) fn not_controller(&self) -> Refusal {
+        if let Origin::Forwarded { was_inactive } = &self.origin {
+            was_inactive.store(true, Ordering::Relaxed);
+        }
+        let message = match self.active_controller() {
+            -1 => "No controller appears to be active.".to_owned(),
+            id => format!("The active controller appears to be node {id}."),
+        };
+        Refusal::new(ErrorCode::NotController, message)
+    }
+}
 
 /// Refuses a request with a timeout of 0 or less: to Kafka's controller it has expired already.
 pub(super) fn check_timeout(timeout_ms: i32) -> Result<(), Refusal> {
@@ -15,7 +102,7 @@ pub(super) fn check_timeout(timeout_ms: i32) -> Result<(), Refusal> {
     Err(ErrorCode::RequestTimedOut.into())
 }
 
-/// A connection to the active controller, which may change or be absent for a while.
+/// The state machine of this node's controller, which exists only while the node leads the quorum.
 #[derive(Clone)]
 pub(crate) struct ActiveController {
     active: watch::Receiver<Option<Handle<Controller>>>,
@@ -35,7 +122,10 @@ impl ActiveController {
         let handle = self.active.borrow().clone();
         let handle = handle.ok_or(Refusal::from_code(ErrorCode::NotController))?;
         let response = handle.send(request.into_event()).await;
-        let response = response.map_err(|_| Refusal::from_code(ErrorCode::NotController))?;
+        let response = response.map_err(|error| match error {
+            SendError::Stopped => Refusal::from_code(ErrorCode::NotController),
+            SendError::Refused(code) => Refusal::from_code(code),
+        })?;
         A::extract_response(response)
             .unwrap_or(Err(Refusal::from_code(ErrorCode::UnknownServerError)))
     }

@@ -9,12 +9,12 @@ use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 
-use super::context::RequestContext;
-use super::controller::check_timeout;
+use super::controller::{ControllerContext, check_timeout};
 use super::serve::{Refuse, Reply};
 use super::text::{error_message, invalid_request, specific_error_message, topic_name};
 use crate::controller::requests::{ElectLeaders, Election};
 use crate::protocol::error::Refusal;
+use crate::security::acl::Operation;
 
 impl Refuse for ElectLeadersRequest {
     type Response = ElectLeadersResponse;
@@ -39,9 +39,10 @@ impl Refuse for ElectLeadersRequest {
 }
 
 pub(super) async fn elect(
-    ctx: RequestContext,
+    ctx: ControllerContext,
     request: Arc<ElectLeadersRequest>,
 ) -> Result<Reply<ElectLeadersResponse>, Refusal> {
+    ctx.authorize_on_cluster(Operation::Alter)?;
     if request.topic_partitions.as_ref().is_some_and(Vec::is_empty) {
         return Ok(ElectLeadersResponse::default().into());
     }

@@ -2,27 +2,24 @@
 //!
 //! - v0 one group · v1 key types, an error message · v3 flexible · v4 many keys with an error each
 //!   (KIP-699) · v5 TRANSACTION_ABORTABLE (KIP-890) · v6 keys of share groups (KIP-932)
-//! - The first request creates the topic `__consumer_offsets` and waits for it. Kafka returns
+//! - The first request creates the coordinator's topic and waits for it. Kafka returns
 //!   COORDINATOR_NOT_AVAILABLE until the topic exists, and the client has to retry.
 
 use std::slice;
 use std::sync::Arc;
-use std::time::Duration;
 
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use kafka_protocol::protocol::StrBytes;
 
+use super::auto_creation;
 use super::context::{NodeAddress, RequestContext};
 use super::serve::{Refuse, Reply};
 use super::text::error_message;
-use super::topics;
-use crate::coordinator::group_coordinator;
-use crate::metadata::names::GROUP_METADATA_TOPIC;
+use crate::coordinator::shards;
+use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::protocol::error::{ErrorCode, Refusal};
-
-/// The longest time that a request waits for the creation of the coordinator's topic.
-const TOPIC_CREATION_TIMEOUT: Duration = Duration::from_secs(3);
+use crate::security::acl::{Operation, Resource};
 
 /// The types of coordinator keys (FindCoordinatorRequest.CoordinatorType).
 const KEY_TYPE_GROUP: i8 = 0;
@@ -31,6 +28,10 @@ const KEY_TYPE_SHARE: i8 = 2;
 
 fn carries_many_keys(version: i16) -> bool {
     version >= 4
+}
+
+fn knows_share_groups(version: i16) -> bool {
+    version >= 6
 }
 
 fn carries_error_message(version: i16) -> bool {
@@ -50,21 +51,54 @@ pub(super) async fn find(
     ctx: RequestContext,
     request: Arc<FindCoordinatorRequest>,
 ) -> Result<Reply<FindCoordinatorResponse>, Refusal> {
-    let ctx = match request.key_type {
-        KEY_TYPE_GROUP => create_missing_topic(ctx, GROUP_METADATA_TOPIC).await,
-        KEY_TYPE_TRANSACTION => {
-            let message = "This release serves no transactions.";
-            return Err(Refusal::new(ErrorCode::InvalidRequest, message));
-        }
-        // Share groups are not supported; Kafka sends an empty message for such keys too.
-        KEY_TYPE_SHARE => return Err(Refusal::new(ErrorCode::InvalidRequest, "")),
-        _ => return Err(ErrorCode::InvalidRequest.into()),
+    let keys = requested_keys(&request, ctx.version);
+    let checked = keys.map(|key| check_key(&ctx, request.key_type, key));
+    let checked: Vec<Result<(), Refusal>> = checked.collect();
+    let topic = match request.key_type {
+        KEY_TYPE_TRANSACTION => TRANSACTION_STATE_TOPIC,
+        _ => GROUP_METADATA_TOPIC,
     };
-    let results = requested_keys(&request, ctx.version).map(|key| {
-        let found = find_coordinator(&ctx, GROUP_METADATA_TOPIC, key);
-        (key.clone(), found.map_err(Refusal::from_code))
+    let ctx = match checked.iter().any(Result::is_ok) {
+        true => create_missing_topic(ctx, topic).await,
+        false => ctx,
+    };
+    let keys = requested_keys(&request, ctx.version).zip(checked);
+    let results = keys.map(|(key, checked)| {
+        let find = |()| {
+            let found = find_coordinator(&ctx, topic, key);
+            found.map_err(|code| key_refusal(ctx.version, code))
+        };
+        (key.clone(), checked.and_then(find))
     });
     Ok(response(ctx.version, results.collect()).into())
+}
+
+/// Refuses a key that is hidden from the client, or whose type this release does not support.
+fn check_key(ctx: &RequestContext, key_type: i8, key: &str) -> Result<(), Refusal> {
+    let describe = |resource| {
+        let described = ctx.authorize(Operation::Describe, resource);
+        described.map_err(|code| key_refusal(ctx.version, code))
+    };
+    match key_type {
+        KEY_TYPE_GROUP => describe(Resource::Group(key)),
+        KEY_TYPE_TRANSACTION => describe(Resource::TransactionalId(key)),
+        KEY_TYPE_SHARE => {
+            if knows_share_groups(ctx.version) {
+                ctx.authorize(Operation::ClusterAction, Resource::Cluster)?;
+            }
+            // Share groups are not supported; Kafka sends an empty message for such keys too.
+            Err(Refusal::new(ErrorCode::InvalidRequest, ""))
+        }
+        _ => Err(ErrorCode::InvalidRequest.into()),
+    }
+}
+
+/// The error of one key. Kafka sends it without a message if the request may have many keys.
+fn key_refusal(version: i16, code: ErrorCode) -> Refusal {
+    match carries_many_keys(version) {
+        true => Refusal::new(code, ""),
+        false => code.into(),
+    }
 }
 
 fn requested_keys(request: &FindCoordinatorRequest, version: i16) -> slice::Iter<'_, StrBytes> {
@@ -78,11 +112,8 @@ fn requested_keys(request: &FindCoordinatorRequest, version: i16) -> slice::Iter
 /// the topic, unless its creation failed or took too long.
 async fn create_missing_topic(mut ctx: RequestContext, topic: &str) -> RequestContext {
     if ctx.image().topics.topic_by_name(topic).is_none() {
-        let names = [topic];
-        let creation = topics::auto_create_topics(&ctx, &names);
-        // After a timeout the client gets COORDINATOR_NOT_AVAILABLE and retries.
-        let _ = tokio::time::timeout(TOPIC_CREATION_TIMEOUT, creation).await;
-        ctx.metadata = ctx.broker.metadata.borrow().clone();
+        auto_creation::create_topics(&ctx, &[topic]).await;
+        ctx.common.metadata = ctx.common.node.metadata.borrow().clone();
     }
     ctx
 }
@@ -94,11 +125,7 @@ fn find_coordinator(
     key: &str,
 ) -> Result<NodeAddress, ErrorCode> {
     let not_available = ErrorCode::CoordinatorNotAvailable;
-    let topic = ctx.image().topics.topic_by_name(topic);
-    let partitions = &topic.ok_or(not_available)?.partitions;
-    let count = i32::try_from(partitions.len()).map_err(|_| not_available)?;
-    let partition = partitions.get(&group_coordinator::partition_of(key, count));
-    let leader = partition.ok_or(not_available)?.leader;
+    let leader = shards::leader_of(ctx.image(), topic, key).ok_or(not_available)?;
     let address = ctx.addresses_of(&[leader]).pop();
     address.ok_or(not_available)
 }

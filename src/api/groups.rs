@@ -33,7 +33,6 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::access::{ALL_GROUP_OPERATIONS, operations_if};
 use super::context::RequestContext;
 use super::serve::{Refuse, Reply};
 use super::text::{specific_error_message, to_arc_str, to_str_bytes};
@@ -42,6 +41,7 @@ use crate::coordinator::group::requests::{
     LeavingMember, ListGroups, SyncGroup, SyncResult,
 };
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{Operation, Resource};
 
 /// Copies a name and its data out of a request, so that the request's buffer can be freed.
 fn copy_pair(name: &StrBytes, data: &Bytes) -> (Arc<str>, Bytes) {
@@ -65,6 +65,10 @@ pub(super) async fn join(
     request: Arc<JoinGroupRequest>,
 ) -> Result<Reply<JoinGroupResponse>, Refusal> {
     let version = ctx.version;
+    if let Err(code) = ctx.authorize(Operation::Read, Resource::Group(&request.group_id)) {
+        // Kafka returns no member id, unlike for errors of the group.
+        return Ok(join_response(version, &JoinResult::refused(code, "".into())).into());
+    }
     let protocols = request.protocols.iter();
     let protocols = protocols.map(|it| copy_pair(&it.name, &it.metadata));
     let group_request = JoinGroup {
@@ -81,6 +85,7 @@ pub(super) async fn join(
         protocols: protocols.collect(),
         requires_known_member_id: version >= 4,
         supports_skipping_assignment: version >= 9,
+        visible_topics: ctx.visible_topics(),
     };
     Ok(Reply::PendingInOrder(Box::pin(async move {
         let group = group_request.group.clone();
@@ -99,7 +104,7 @@ async fn unless_stopping<T>(
     tokio::select! {
         biased;
         answer = answer => answer,
-        () = ctx.broker.shutdown.stopped() => Err(ErrorCode::NotCoordinator),
+        () = ctx.node.shutdown.stopped() => Err(ErrorCode::NotCoordinator),
     }
 }
 
@@ -140,6 +145,7 @@ pub(super) async fn sync(
     if version >= 5 && is_short {
         return Err(ErrorCode::InconsistentGroupProtocol.into());
     }
+    ctx.authorize(Operation::Read, Resource::Group(&request.group_id))?;
     let assignments = request.assignments.iter();
     let assignments = assignments.map(|it| copy_pair(&it.member_id, &it.assignment));
     let group_request = SyncGroup {
@@ -174,6 +180,7 @@ pub(super) async fn heartbeat(
     ctx: RequestContext,
     request: Arc<HeartbeatRequest>,
 ) -> Result<Reply<HeartbeatResponse>, Refusal> {
+    ctx.authorize(Operation::Read, Resource::Group(&request.group_id))?;
     let group_request = Heartbeat {
         group: to_arc_str(&request.group_id),
         generation: request.generation_id,
@@ -188,6 +195,7 @@ pub(super) async fn leave(
     ctx: RequestContext,
     request: Arc<LeaveGroupRequest>,
 ) -> Result<Reply<LeaveGroupResponse>, Refusal> {
+    ctx.authorize(Operation::Read, Resource::Group(&request.group_id))?;
     if request.group_id.is_empty() {
         return Err(ErrorCode::InvalidGroupId.into());
     }
@@ -232,8 +240,11 @@ pub(super) async fn list(
         states: lower(&request.states_filter),
         types: lower(&request.types_filter),
     };
+    let all_visible = ctx.visible(Resource::Cluster);
     let shards = ctx.broker.groups.send_to_all(&group_request).await?;
-    let groups = shards.into_iter().flatten().map(|group| {
+    let groups = shards.into_iter().flatten();
+    let visible = groups.filter(|it| all_visible || ctx.visible(Resource::Group(&it.group)));
+    let groups = visible.map(|group| {
         let mut listed = GroupListing::default()
             .with_group_id(GroupId(to_str_bytes(&group.group)))
             .with_protocol_type(to_str_bytes(&group.protocol_type));
@@ -265,10 +276,12 @@ pub(super) async fn describe(
     ctx: RequestContext,
     request: Arc<DescribeGroupsRequest>,
 ) -> Result<Reply<DescribeGroupsResponse>, Refusal> {
-    let ids = &request.groups;
     let describe = |groups| DescribeGroups { groups };
-    let described = ctx.send_to_groups(ids, describe).await;
-    let results = ids.iter().zip(described).map(|(group, described)| {
+    let (ids, refused) = ctx.authorize_groups(Operation::Describe, &request.groups);
+    let refused = refused.iter();
+    let refused = refused.map(|(group, code)| refused_group(ctx.version, group, &(*code).into()));
+    let described = ctx.send_to_groups(&ids, describe).await;
+    let described = ids.iter().zip(described).map(|(group, described)| {
         let mut result = match described.map_err(Refusal::from_code).and_then(|it| it) {
             Ok(described) => described_group(ctx.version, group, &described),
             Err(refusal) => refused_group(ctx.version, group, &refusal),
@@ -276,12 +289,12 @@ pub(super) async fn describe(
         if ctx.version >= 3 {
             let is_known = result.error_code == ErrorCode::None.code();
             let requested = request.include_authorized_operations && is_known;
-            result.authorized_operations = operations_if(requested, ALL_GROUP_OPERATIONS);
+            result.authorized_operations = ctx.operations_if(requested, Resource::Group(group));
         }
         result
     });
     Ok(DescribeGroupsResponse::default()
-        .with_groups(results.collect())
+        .with_groups(refused.chain(described).collect())
         .into())
 }
 
@@ -336,12 +349,15 @@ pub(super) async fn delete(
     request: Arc<DeleteGroupsRequest>,
 ) -> Result<Reply<DeleteGroupsResponse>, Refusal> {
     let groups = distinct_groups(&request.groups_names);
+    let (groups, refused) = ctx.authorize_groups(Operation::Delete, &groups);
+    let refused = refused.into_iter();
+    let refused = refused.map(|(group, code)| deletion_result(group, Err(code)));
     let delete = |groups| DeleteGroups { groups };
     let deleted = ctx.send_to_groups(&groups, delete).await;
-    let results = groups.into_iter().zip(deleted);
-    let results = results.map(|(group, result)| deletion_result(group, result.and_then(|it| it)));
+    let deleted = groups.into_iter().zip(deleted);
+    let deleted = deleted.map(|(group, result)| deletion_result(group, result.and_then(|it| it)));
     Ok(DeleteGroupsResponse::default()
-        .with_results(results.collect())
+        .with_results(deleted.chain(refused).collect())
         .into())
 }
 

@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
@@ -26,6 +26,7 @@ use crate::base::LeaderEpoch;
 use crate::log::leader_epochs::EpochEnd;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::replica::partition::{FetchIsolation, Partition};
+use crate::security::acl::{Operation, Resource};
 
 /// Special timestamps, which request a certain offset instead of a time (ListOffsetsRequest).
 const LATEST_TIMESTAMP: i64 = -1;
@@ -53,14 +54,8 @@ impl Refuse for ListOffsetsRequest {
     type Response = ListOffsetsResponse;
 
     fn refuse(&self, version: i16, refusal: &Refusal) -> ListOffsetsResponse {
-        let topics = self.topics.iter().map(|topic| {
-            let partitions = topic.partitions.iter();
-            let partitions = partitions
-                .map(|it| partition_response(version, it.partition_index, Err(refusal.code)));
-            ListOffsetsTopicResponse::default()
-                .with_name(topic.name.clone())
-                .with_partitions(partitions.collect())
-        });
+        let topics = self.topics.iter();
+        let topics = topics.map(|topic| refused_topic(version, topic, refusal.code));
         ListOffsetsResponse::default().with_topics(topics.collect())
     }
 }
@@ -85,11 +80,11 @@ pub(super) async fn list_offsets(
     request: Arc<ListOffsetsRequest>,
 ) -> Result<Reply<ListOffsetsResponse>, Refusal> {
     let isolation = match (request.replica_id.0, request.isolation_level) {
-        (CONSUMER_REPLICA_ID, 0) => FetchIsolation::HighWatermark,
-        (CONSUMER_REPLICA_ID, 1) => FetchIsolation::TxnCommitted,
+        (CONSUMER_REPLICA_ID, 0) => Ok(FetchIsolation::HighWatermark),
+        (CONSUMER_REPLICA_ID, 1) => Ok(FetchIsolation::TxnCommitted),
         // For an invalid isolation level, Kafka returns UNKNOWN_SERVER_ERROR instead.
-        (CONSUMER_REPLICA_ID, _) => return Err(ErrorCode::InvalidRequest.into()),
-        (_, _) => FetchIsolation::LogEnd,
+        (CONSUMER_REPLICA_ID, _) => Err(ErrorCode::InvalidRequest),
+        (_, _) => Ok(FetchIsolation::LogEnd),
     };
     let mut times: HashMap<(&str, i32), usize> = HashMap::new();
     for topic in &request.topics {
@@ -101,6 +96,12 @@ pub(super) async fn list_offsets(
     let mut response = ListOffsetsResponse::default();
     for topic in &request.topics {
         let name = topic.name.as_str();
+        if let Err(code) = ctx.authorize(Operation::Describe, Resource::Topic(name)) {
+            let refused = refused_topic(ctx.version, topic, code);
+            response.topics.push(refused);
+            continue;
+        }
+        let isolation = isolation?;
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for it in &topic.partitions {
             let found = match times.get_mut(&(name, it.partition_index)) {
@@ -139,9 +140,16 @@ async fn find_offset(
         DEBUGGING_REPLICA_ID => partition.check_leader_epoch(epoch)?,
         _ => partition.check_leader(epoch)?,
     };
+    // Consumers must not get a smaller end offset than from the previous leader.
+    let is_end_unknown = replica_id == CONSUMER_REPLICA_ID && partition.is_high_watermark_behind();
+    let not_available = match ctx.version {
+        ..5 => ErrorCode::LeaderNotAvailable,
+        _ => ErrorCode::OffsetNotAvailable,
+    };
     let offsets = partition.offsets();
     let upper = offsets.end_offset(isolation);
     match requested.timestamp {
+        LATEST_TIMESTAMP if is_end_unknown => Err(not_available),
         LATEST_TIMESTAMP => Ok(FoundOffset {
             timestamp: -1,
             offset: upper,
@@ -156,7 +164,10 @@ async fn find_offset(
             })
         }
         LATEST_TIERED_TIMESTAMP => Ok(NO_OFFSET),
-        timestamp => find_offset_by_time(&partition, timestamp, upper).await,
+        timestamp => match find_offset_by_time(&partition, timestamp, upper).await? {
+            FoundOffset { offset: -1, .. } if is_end_unknown => Err(not_available),
+            found => Ok(found),
+        },
     }
 }
 
@@ -179,6 +190,18 @@ async fn find_offset_by_time(
         offset: found.offset,
         leader_epoch: found.leader_epoch.0,
     }))
+}
+
+fn refused_topic(
+    version: i16,
+    topic: &ListOffsetsTopic,
+    code: ErrorCode,
+) -> ListOffsetsTopicResponse {
+    let partitions = topic.partitions.iter();
+    let refused = partitions.map(|it| partition_response(version, it.partition_index, Err(code)));
+    ListOffsetsTopicResponse::default()
+        .with_name(topic.name.clone())
+        .with_partitions(refused.collect())
 }
 
 fn partition_response(
@@ -210,7 +233,14 @@ pub(super) async fn offset_for_leader_epoch(
     ctx: RequestContext,
     request: Arc<OffsetForLeaderEpochRequest>,
 ) -> Result<Reply<OffsetForLeaderEpochResponse>, Refusal> {
-    let find = |topic: &str, it: &_| find_epoch_end(&ctx, topic, it);
+    // Followers send this request as part of replication, and consumers for the topics they read.
+    let is_follower = ctx.may(Operation::ClusterAction, Resource::Cluster);
+    let find = |topic: &str, it: &_| {
+        if !is_follower {
+            ctx.authorize(Operation::Describe, Resource::Topic(topic))?;
+        }
+        find_epoch_end(&ctx, topic, it)
+    };
     Ok(epoch_end_response(&request, find).into())
 }
 

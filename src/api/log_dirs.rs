@@ -26,6 +26,7 @@ use crate::base::{DirectoryId, TopicPartition};
 use crate::log::dirs::log_dir::LogDir;
 use crate::os::tasks;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{Operation, Resource};
 
 impl Refuse for DescribeLogDirsRequest {
     type Response = DescribeLogDirsResponse;
@@ -44,6 +45,7 @@ pub(super) async fn describe(
     ctx: RequestContext,
     request: Arc<DescribeLogDirsRequest>,
 ) -> Result<Reply<DescribeLogDirsResponse>, Refusal> {
+    ctx.authorize(Operation::Describe, Resource::Cluster)?;
     let results = tasks::spawn_blocking(move || describe_log_dirs(&ctx, &request)).await;
     let results = results.map_err(|_| ErrorCode::UnknownServerError)?;
     Ok(DescribeLogDirsResponse::default()
@@ -170,14 +172,18 @@ pub(super) async fn alter(
     ctx: RequestContext,
     request: Arc<AlterReplicaLogDirsRequest>,
 ) -> Result<Reply<AlterReplicaLogDirsResponse>, Refusal> {
+    ctx.authorize(Operation::Alter, Resource::Cluster)?;
     let moves = requested_moves(&request);
     let replicas = ctx.broker.replicas.clone();
     let work = tasks::spawn_blocking(move || {
-        let codes = replicas.alter_replica_log_dirs(&moves);
-        moves.into_iter().map(|(partition, _)| partition).zip(codes)
+        let altered = replicas.alter_replica_log_dirs(&moves).into_iter();
+        let codes =
+            altered.map(|altered| altered.map_or_else(ErrorCode::from, |()| ErrorCode::None));
+        let partitions = moves.into_iter().map(|(partition, _)| partition);
+        partitions.zip(codes).collect::<Vec<_>>()
     });
     let results = work.await.map_err(|_| ErrorCode::UnknownServerError)?;
-    Ok(alter_response(results).into())
+    Ok(alter_response(results.into_iter()).into())
 }
 
 /// Returns the target directory of each partition. For a partition that is listed twice, the last
@@ -227,6 +233,7 @@ mod tests {
     };
 
     use super::*;
+    use crate::api::text::to_str_bytes;
 
     #[test]
     fn a_replica_that_is_named_twice_moves_to_the_last_directory() {
@@ -235,7 +242,7 @@ mod tests {
                 .with_name(topic_name(topic))
                 .with_partitions(partitions.to_vec());
             AlterReplicaLogDir::default()
-                .with_path(StrBytes::from_string(path.to_owned()))
+                .with_path(to_str_bytes(path))
                 .with_topics(vec![topic])
         };
         let dirs = vec![

@@ -12,7 +12,7 @@ use std::sync::LazyLock;
 use parking_lot::Mutex;
 
 use self::names::LOGGER_NAMES;
-use super::context::RequestContext;
+use super::context::NodeContext;
 use super::text::invalid_request;
 use crate::config::describe::{ConfigEntry, ConfigSource};
 use crate::config::key::ConfigType;
@@ -161,7 +161,7 @@ pub(super) struct LevelChange<'a> {
 }
 
 /// Returns all loggers with their present levels.
-pub(super) fn describe(ctx: &RequestContext, node: &str) -> Result<Vec<ConfigEntry>, Refusal> {
+pub(super) fn describe(ctx: &NodeContext, node: &str) -> Result<Vec<ConfigEntry>, Refusal> {
     if node.is_empty() {
         return Err(invalid_request("Broker id must not be empty"));
     }
@@ -182,7 +182,7 @@ pub(super) fn describe(ctx: &RequestContext, node: &str) -> Result<Vec<ConfigEnt
 
 /// Changes the levels of loggers. If one change is invalid, none is applied.
 pub(super) fn alter<'a>(
-    ctx: &RequestContext,
+    ctx: &NodeContext,
     node: &str,
     changes: impl Iterator<Item = LevelChange<'a>>,
     validate_only: bool,

@@ -22,18 +22,18 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::access::{ALL_CLUSTER_OPERATIONS, ALL_TOPIC_OPERATIONS, operations_if};
-use super::context::{NodeAddress, RequestContext};
+use super::auto_creation;
+use super::context::{NodeAddress, NodeContext, RequestContext};
 use super::reachability;
 use super::serve::{Refuse, Reply};
-use super::text::topic_name;
-use super::topics;
+use super::text::{to_str_bytes, topic_name};
 use crate::base::{NodeId, TopicId};
 use crate::metadata::image::topics::{Partition, Topic};
 use crate::metadata::names;
 use crate::metadata::view::NoLeader;
 use crate::os::random;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{Operation, Resource};
 use crate::security::session::ListenerKind;
 
 /// The endpoint types of DescribeCluster (org.apache.kafka.common.requests, EndpointType).
@@ -93,31 +93,39 @@ pub(super) async fn metadata(
     let mut topics: Vec<_> = match requested_topics(&request, ctx.version)? {
         RequestedTopics::All => {
             let topics = ctx.image().topics.sorted().into_iter();
-            topics.map(|topic| topic_response(&ctx, topic)).collect()
+            let visible = topics.filter(|topic| ctx.visible(Resource::Topic(&topic.name)));
+            visible.map(|topic| topic_response(&ctx, topic)).collect()
         }
         RequestedTopics::Names(names) => {
-            let config = ctx.broker.options.startup_config();
+            let config = ctx.node.options.startup_config();
             let is_allowed =
                 !carries_auto_creation_flag(ctx.version) || request.allow_auto_topic_creation;
+            let mut refused = BTreeSet::new();
             if is_allowed && config.auto_create_topics_enable {
-                topics::auto_create_topics(&ctx, &missing_names(&ctx, &names)).await;
+                refused = create_missing_topics(&ctx, &names).await;
             }
-            names.into_iter().map(|name| by_name(&ctx, name)).collect()
+            let topics = names.into_iter().map(|name| match refused.contains(name) {
+                true => refused_name(name).with_is_internal(names::is_internal_topic(name)),
+                false => by_name(&ctx, name),
+            });
+            topics.collect()
         }
         RequestedTopics::Ids(ids) => ids.into_iter().map(|id| by_id(&ctx, id)).collect(),
     };
     for topic in &mut topics {
         let is_known = topic.error_code == ErrorCode::None.code();
         let requested = request.include_topic_authorized_operations && is_known;
-        topic.topic_authorized_operations = operations_if(requested, ALL_TOPIC_OPERATIONS);
+        let resource = Resource::Topic(topic.name.as_deref().map_or("", |name| name.as_str()));
+        topic.topic_authorized_operations = ctx.operations_if(requested, resource);
     }
     let mut response = MetadataResponse::default()
         .with_brokers(alive_brokers(&ctx))
-        .with_cluster_id(Some(StrBytes::from_string(ctx.broker.cluster_id.clone())))
+        .with_cluster_id(Some(to_str_bytes(&ctx.node.cluster_id)))
         .with_controller_id(BrokerId(random_alive_broker(&ctx)))
         .with_topics(topics);
-    if carries_cluster_operations(ctx.version) && request.include_cluster_authorized_operations {
-        response.cluster_authorized_operations = ALL_CLUSTER_OPERATIONS;
+    if carries_cluster_operations(ctx.version) {
+        let requested = request.include_cluster_authorized_operations;
+        response.cluster_authorized_operations = ctx.cluster_operations_if(requested);
     }
     Ok(response.into())
 }
@@ -152,15 +160,38 @@ fn requested_topics(
     Ok(RequestedTopics::Names(names))
 }
 
-fn missing_names<'a>(ctx: &RequestContext, names: &BTreeSet<&'a str>) -> Vec<&'a str> {
+/// Creates those topics that are missing, and returns the names of those that the client may not
+/// create.
+async fn create_missing_topics<'a>(
+    ctx: &RequestContext,
+    names: &BTreeSet<&'a str>,
+) -> BTreeSet<&'a str> {
     let topics = &ctx.image().topics;
     let mut missing: Vec<&str> = names.iter().copied().collect();
     missing.retain(|name| topics.topic_by_name(name).is_none());
-    missing.retain(|name| names::validate_topic_name(name).is_ok());
-    missing
+    missing.retain(|name| ctx.visible(Resource::Topic(name)));
+    let mut refused = BTreeSet::new();
+    if !missing.is_empty() && !ctx.may(Operation::Create, Resource::Cluster) {
+        refused.extend(missing.iter().copied());
+        refused.retain(|name| !ctx.may(Operation::Create, Resource::Topic(name)));
+    }
+    missing.retain(|name| !refused.contains(name) && names::validate_topic_name(name).is_ok());
+    auto_creation::create_topics(ctx, &missing).await;
+    refused
+}
+
+/// The response for a topic name whose existence is hidden from the client, or that the client may
+/// not create.
+fn refused_name(name: &str) -> MetadataResponseTopic {
+    MetadataResponseTopic::default()
+        .with_error_code(ErrorCode::TopicAuthorizationFailed.code())
+        .with_name(Some(topic_name(name)))
 }
 
 fn by_name(ctx: &RequestContext, name: &str) -> MetadataResponseTopic {
+    if !ctx.visible(Resource::Topic(name)) {
+        return refused_name(name);
+    }
     if let Some(topic) = ctx.image().topics.topic_by_name(name) {
         return topic_response(ctx, topic);
     }
@@ -176,13 +207,18 @@ fn unknown_topic_error(name: &str) -> ErrorCode {
 }
 
 fn by_id(ctx: &RequestContext, id: TopicId) -> MetadataResponseTopic {
-    match ctx.image().topics.topic_by_id(id) {
-        Some(topic) => topic_response(ctx, topic),
-        None => MetadataResponseTopic::default()
-            .with_error_code(ErrorCode::UnknownTopicId.code())
-            .with_name(None)
-            .with_topic_id(id.0.into()),
-    }
+    let code = match ctx.image().topics.topic_by_id(id) {
+        Some(topic) if ctx.visible(Resource::Topic(&topic.name)) => {
+            return topic_response(ctx, topic);
+        }
+        // Ids are not secret, but names are.
+        Some(_) => ErrorCode::TopicAuthorizationFailed,
+        None => ErrorCode::UnknownTopicId,
+    };
+    MetadataResponseTopic::default()
+        .with_error_code(code.code())
+        .with_name(None)
+        .with_topic_id(id.0.into())
 }
 
 fn topic_response(ctx: &RequestContext, topic: &Topic) -> MetadataResponseTopic {
@@ -234,8 +270,10 @@ fn leader_or_error(ctx: &RequestContext, partition: &Partition) -> (ErrorCode, B
 fn alive_brokers(ctx: &RequestContext) -> Vec<MetadataResponseBroker> {
     let rack_known = ctx.version >= 1;
     let addresses = ctx.alive_addresses().into_iter().map(|node: NodeAddress| {
-        if node.id == ctx.broker.node_id {
-            reachability::address_sent(ctx, &node);
+        if node.id == ctx.node.node_id {
+            let (broker, session) = (&ctx.broker, &ctx.session);
+            let hints = &broker.reachability;
+            reachability::address_sent(hints, session, &node.host, node.port, &ctx.node.shutdown);
         }
         MetadataResponseBroker::default()
             .with_node_id(BrokerId(node.id.0))
@@ -248,7 +286,7 @@ fn alive_brokers(ctx: &RequestContext) -> Vec<MetadataResponseBroker> {
 
 /// Returns the id of a random alive broker, -1 if there is none. Clients take it for the
 /// controller, and every broker forwards requests to the controller (KIP-500).
-fn random_alive_broker(ctx: &RequestContext) -> i32 {
+fn random_alive_broker(ctx: &NodeContext) -> i32 {
     let count = ctx.image().alive_brokers().count();
     let index = random::random_below(count.max(1) as u64);
     let index = usize::try_from(index).unwrap_or(0);
@@ -280,14 +318,19 @@ pub(super) async fn describe_topic_partitions(
 ) -> Result<Reply<DescribeTopicPartitionsResponse>, Refusal> {
     let start = page_start(&request)?;
     let names = page_names(&ctx, &request, start.as_ref().map(|start| start.0));
-    let config = ctx.broker.options.startup_config();
+    let config = ctx.node.options.startup_config();
     let most = config.max_request_partition_size_limit;
     let mut left = usize::try_from(request.response_partition_limit.clamp(1, most.max(1)))
         .expect("clamped above zero");
     let mut response = DescribeTopicPartitionsResponse::default();
+    let mut refused = Vec::new();
     for name in names {
+        if !ctx.visible(Resource::Topic(&name)) {
+            refused.push(refused_description(&name));
+            continue;
+        }
         let Some(topic) = ctx.image().topics.topic_by_name(&name) else {
-            response.topics.push(unknown_topic_description(&name));
+            response.topics.push(unknown_topic_description(&ctx, &name));
             continue;
         };
         let first = match start {
@@ -304,18 +347,22 @@ pub(super) async fn describe_topic_partitions(
         let next = rest.map(|(index, _)| *index).nth(page.len());
         let page = page.into_iter();
         let partitions = page.map(|(index, it)| partition_description(&ctx, *index, it));
+        let operations = ctx.authorized_operations(Resource::Topic(&name));
         response.topics.push(
             DescribeTopicPartitionsResponseTopic::default()
                 .with_name(Some(topic_name(&name)))
                 .with_topic_id(topic.id.0.into())
                 .with_is_internal(names::is_internal_topic(&name))
-                .with_topic_authorized_operations(ALL_TOPIC_OPERATIONS)
+                .with_topic_authorized_operations(operations)
                 .with_partitions(partitions.collect()),
         );
         if let Some(next) = next {
             response.next_cursor = Some(cursor_at(&name, next));
             break;
         }
+    }
+    if !request.topics.is_empty() {
+        response.topics.extend(refused);
     }
     Ok(response.into())
 }
@@ -349,12 +396,22 @@ fn page_names(
     names
 }
 
-fn unknown_topic_description(name: &str) -> DescribeTopicPartitionsResponseTopic {
+/// The description of a topic name whose existence is hidden from the client.
+fn refused_description(name: &str) -> DescribeTopicPartitionsResponseTopic {
+    DescribeTopicPartitionsResponseTopic::default()
+        .with_error_code(ErrorCode::TopicAuthorizationFailed.code())
+        .with_name(Some(topic_name(name)))
+}
+
+fn unknown_topic_description(
+    ctx: &RequestContext,
+    name: &str,
+) -> DescribeTopicPartitionsResponseTopic {
     DescribeTopicPartitionsResponseTopic::default()
         .with_error_code(unknown_topic_error(name).code())
         .with_name(Some(topic_name(name)))
         .with_is_internal(names::is_internal_topic(name))
-        .with_topic_authorized_operations(ALL_TOPIC_OPERATIONS)
+        .with_topic_authorized_operations(ctx.authorized_operations(Resource::Topic(name)))
 }
 
 fn partition_description(
@@ -382,9 +439,12 @@ fn cursor_at(name: &str, partition: i32) -> Cursor {
 }
 
 pub(super) async fn describe_cluster(
-    ctx: RequestContext,
+    ctx: NodeContext,
     request: Arc<DescribeClusterRequest>,
 ) -> Result<Reply<DescribeClusterResponse>, Refusal> {
+    if ctx.session.kind == ListenerKind::Controller {
+        ctx.authorize_on_cluster(Operation::Alter)?;
+    }
     let requested_type = match ctx.version {
         0 => ENDPOINT_BROKER,
         _ => request.endpoint_type,
@@ -409,18 +469,18 @@ pub(super) async fn describe_cluster(
             .with_is_fenced(ctx.version >= 2 && node.fenced)
     });
     let requested = request.include_cluster_authorized_operations;
-    let operations = operations_if(requested, ALL_CLUSTER_OPERATIONS);
+    let operations = ctx.cluster_operations_if(requested);
     let response = DescribeClusterResponse::default()
         .with_endpoint_type(own)
         .with_brokers(brokers.collect())
-        .with_cluster_id(StrBytes::from_string(ctx.broker.cluster_id.clone()))
+        .with_cluster_id(to_str_bytes(&ctx.node.cluster_id))
         .with_controller_id(BrokerId(if listed { controller } else { -1 }))
         .with_cluster_authorized_operations(operations);
     Ok(response.into())
 }
 
 /// The response to a request for controllers on a broker's listener, or the reverse (KIP-919).
-fn wrong_endpoint_type(ctx: &RequestContext, requested_type: i8) -> DescribeClusterResponse {
+fn wrong_endpoint_type(ctx: &NodeContext, requested_type: i8) -> DescribeClusterResponse {
     let own = endpoint_type(ctx.session.kind);
     let (code, message) = match requested_type {
         ENDPOINT_BROKER | ENDPOINT_CONTROLLER => {

@@ -1,14 +1,20 @@
-//! The Kafka APIs that this broker serves, with their versions, listeners and handlers.
+//! The Kafka APIs that brokers and controllers serve, with their versions, listeners and handlers.
 //!
 //! - `serve`: decodes requests and encodes responses, for all APIs.
 //! - `context`: the parts of the broker that handlers use.
-//! - `controller`: sends requests to the active controller.
+//! - `controller`: the parts of the controller that handlers use.
+//! - `forward`, `envelope`: a broker passes requests to the active controller, which executes them.
 //! - `refusals`: error responses that several APIs create in the same way.
-//! - `text`: names and error messages in responses. - `access`: authorized operations.
+//! - `errors`: Kafka's error codes for the faults of logs and partitions.
+//! - `fetch_session`, `producer_ids`: what the broker keeps between requests.
+//! - `verification`: checks writes against their transaction. - `auto_creation`: missing topics.
+//! - `text`: names and error messages in responses.
+//! - `access`: what clients may do. - `throttle`: holds up clients that exceed their quotas.
 //! - The other modules contain the handlers, one module for each family of APIs.
 
 mod access;
 mod acls;
+mod auto_creation;
 mod client_quotas;
 mod config_changes;
 pub(crate) mod configs;
@@ -16,26 +22,39 @@ mod consumer_groups;
 pub(crate) mod context;
 pub(crate) mod controller;
 mod elections;
-pub(crate) mod fetch;
+mod envelope;
+mod errors;
+mod fetch;
+pub(crate) mod fetch_session;
 mod find_coordinator;
+mod forward;
 mod groups;
 mod list_offsets;
 mod log_dirs;
 mod loggers;
 mod metadata;
+mod metadata_log;
 mod offsets;
 mod produce;
-pub(crate) mod producers;
+mod producer_ids;
+mod producers;
 mod quorum;
 mod reachability;
 mod reassignments;
 mod records;
 mod refusals;
+mod registration;
+mod replica_changes;
 mod sasl;
 mod scram;
 mod serve;
 pub(crate) mod text;
+mod throttle;
 mod topics;
+mod transaction_listing;
+mod transactional_offsets;
+mod transactions;
+mod verification;
 mod versions;
 
 use std::sync::Arc;
@@ -43,27 +62,35 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
-    AlterConfigsRequest, AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest,
-    ApiVersionsRequest, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest,
-    CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest,
-    DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest,
-    DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest,
-    DescribeGroupsRequest, DescribeLogDirsRequest, DescribeProducersRequest, DescribeQuorumRequest,
-    DescribeTopicPartitionsRequest, DescribeUserScramCredentialsRequest, ElectLeadersRequest,
-    FetchRequest, FindCoordinatorRequest, HeartbeatRequest, IncrementalAlterConfigsRequest,
-    InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest, ListConfigResourcesRequest,
-    ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest, MetadataRequest,
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AllocateProducerIdsRequest,
+    AlterConfigsRequest, AlterPartitionReassignmentsRequest, AlterPartitionRequest,
+    AlterReplicaLogDirsRequest, ApiVersionsRequest, AssignReplicasToDirsRequest,
+    BrokerHeartbeatRequest, BrokerRegistrationRequest, ConsumerGroupDescribeRequest,
+    ConsumerGroupHeartbeatRequest, ControllerRegistrationRequest, CreateAclsRequest,
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest,
+    DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest, DescribeClientQuotasRequest,
+    DescribeClusterRequest, DescribeConfigsRequest, DescribeGroupsRequest, DescribeLogDirsRequest,
+    DescribeProducersRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest,
+    DescribeTransactionsRequest, DescribeUserScramCredentialsRequest, ElectLeadersRequest,
+    EndTxnRequest, EnvelopeRequest, FetchRequest, FetchSnapshotRequest, FindCoordinatorRequest,
+    HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest,
+    LeaveGroupRequest, ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest,
+    ListPartitionReassignmentsRequest, ListTransactionsRequest, MetadataRequest,
     OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
     ProduceRequest, SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest,
-    UnregisterBrokerRequest, UpdateFeaturesRequest,
+    TxnOffsetCommitRequest, UnregisterBrokerRequest, UpdateFeaturesRequest, WriteTxnMarkersRequest,
 };
-use kafka_protocol::protocol::HeaderVersion;
+use kafka_protocol::protocol::{HeaderVersion, Request};
 use tracing::debug;
 
-use self::context::{BrokerServices, RequestContext};
-use self::serve::{EncodeResponse, ReceivedRequest};
+use self::context::{BrokerServices, NodeContext, NodeServices, RequestContext};
+use self::controller::{ControllerContext, ControllerServices, Origin};
+use self::serve::{EncodeResponse, ReceivedRequest, ReplyFuture};
+use crate::client::LocalController;
 use crate::net::{CloseConnection, EncodedReply, Service};
 use crate::protocol::header::{self, RequestPrefix};
+use crate::protocol::voter::VoterMessageRequest;
+use crate::security::principal::Principal;
 use crate::security::session::{ListenerKind, Session};
 
 /// One Kafka API: its versions, where it is served, and its handler.
@@ -74,33 +101,22 @@ struct Api {
     max: i16,
     /// The lowest version that ApiVersions reports; it may be lower than `min`.
     advertised_min: i16,
-    scope: ListenerScope,
     pipelining: Pipelining,
     is_flexible: fn(i16) -> bool,
-    call: fn(
-        RequestContext,
-        ReceivedRequest,
-    ) -> BoxFuture<'static, Result<EncodedReply, CloseConnection>>,
+    handlers: Handlers,
     /// Decodes bytes as a request and encodes its refusal; false if the bytes are no request.
     #[cfg(test)]
     refuses: fn(&[u8], i16) -> bool,
 }
 
-/// The listeners on which an API is served.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum ListenerScope {
-    Broker,
-    /// The listeners of the broker and of the controller.
-    Both,
-}
+type Handler<C> = fn(C, ReceivedRequest) -> ReplyFuture;
 
-impl ListenerScope {
-    fn includes(self, kind: ListenerKind) -> bool {
-        match self {
-            Self::Both => true,
-            Self::Broker => kind == ListenerKind::Broker,
-        }
-    }
+/// The handlers of an API on the listeners of a broker and of a controller.
+struct Handlers {
+    broker: Option<Handler<RequestContext>>,
+    controller: Option<Handler<ControllerContext>>,
+    /// Whether the controller executes the request when it arrives in an Envelope.
+    is_forwarded: bool,
 }
 
 /// Whether later requests of a connection are executed while the response to this one is pending.
@@ -128,22 +144,50 @@ impl Pipelining {
 macro_rules! apis {
     ($($request:ident $key:literal
        [$min:literal ..= $max:literal $(, listed from $advertised:literal)?]
-       $scope:ident $($pipelining:ident)?; $handler:path;)*) => {
+       $roles:ident $($pipelining:ident)?; $($handler:path),+;)*) => {
         static APIS: &[Api] = &[$(Api {
             key: $key,
             request_type: stringify!($request),
             min: $min,
             max: $max,
             advertised_min: advertised_min!($min $(, $advertised)?),
-            scope: ListenerScope::$scope,
             pipelining: pipelining!($($pipelining)?),
             is_flexible: |version| $request::header_version(version) >= 2,
-            call: |context, call| {
-                Box::pin(serve::handle_request::<$request, _, _, _>(context, call, $handler))
-            },
+            handlers: handlers!($request, $roles, $($handler),+),
             #[cfg(test)]
             refuses: tests::encodes_a_refusal::<$request>,
         }),*];
+    };
+}
+
+/// Assigns handlers to roles. Of two handlers, the first is that of the broker.
+macro_rules! handlers {
+    ($request:ident, Broker, $handler:path) => {
+        handlers!(@ handler!($handler), None, false)
+    };
+    ($request:ident, Controller, $handler:path) => {
+        handlers!(@ None, handler!($handler), false)
+    };
+    ($request:ident, Both, $handler:path) => {
+        handlers!($request, Both, $handler, $handler)
+    };
+    ($request:ident, Both, $broker:path, $controller:path) => {
+        handlers!(@ handler!($broker), handler!($controller), false)
+    };
+    ($request:ident, Forwarded, $controller:path) => {
+        handlers!($request, Forwarded, forward::forward::<$request>, $controller)
+    };
+    ($request:ident, Forwarded, $broker:path, $controller:path) => {
+        handlers!(@ handler!($broker), handler!($controller), true)
+    };
+    (@ $broker:expr, $controller:expr, $is_forwarded:literal) => {
+        Handlers { broker: $broker, controller: $controller, is_forwarded: $is_forwarded }
+    };
+}
+
+macro_rules! handler {
+    ($handler:path) => {
+        Some(|context, call| Box::pin(serve::handle_request(context, call, $handler)))
     };
 }
 
@@ -171,9 +215,9 @@ macro_rules! pipelining {
 // The APIs are sorted by key. ApiVersions reports Produce from version 0, because librdkafka infers
 // other capabilities of a broker from the lowest version of Produce (KAFKA-18659).
 apis! {
-    // request                          key versions             listener handler
+    // request                          key versions               roles; handlers
     ProduceRequest                       0 [3..=13, listed from 0] Broker pipelined; produce::produce;
-    FetchRequest                         1 [4..=18]                Broker pipelined_if_small; fetch::fetch;
+    FetchRequest                         1 [4..=18]                Both pipelined_if_small; fetch::fetch, metadata_log::fetch;
     ListOffsetsRequest                   2 [1..=10]                Broker; list_offsets::list_offsets;
     MetadataRequest                      3 [0..=13]                Broker; metadata::metadata;
     OffsetCommitRequest                  8 [2..=9]                 Broker; offsets::commit;
@@ -185,39 +229,55 @@ apis! {
     SyncGroupRequest                    14 [0..=5]                 Broker; groups::sync;
     DescribeGroupsRequest               15 [0..=6]                 Broker; groups::describe;
     ListGroupsRequest                   16 [0..=5]                 Broker; groups::list;
-    SaslHandshakeRequest                17 [0..=1]                 Both;   sasl::handshake;
-    ApiVersionsRequest                  18 [0..=4]                 Both;   versions::api_versions;
-    CreateTopicsRequest                 19 [2..=7]                 Both;   topics::create;
-    DeleteTopicsRequest                 20 [1..=6]                 Both;   topics::delete;
+    SaslHandshakeRequest                17 [0..=1]                 Both; sasl::handshake;
+    ApiVersionsRequest                  18 [0..=4]                 Both; versions::api_versions;
+    CreateTopicsRequest                 19 [2..=7]                 Forwarded; topics::create;
+    DeleteTopicsRequest                 20 [1..=6]                 Forwarded; topics::delete;
     DeleteRecordsRequest                21 [0..=2]                 Broker; records::delete;
     InitProducerIdRequest               22 [0..=5]                 Broker; producers::init_producer_id;
     OffsetForLeaderEpochRequest         23 [2..=4]                 Broker; list_offsets::offset_for_leader_epoch;
-    DescribeAclsRequest                 29 [1..=3]                 Both;   acls::describe;
-    CreateAclsRequest                   30 [1..=3]                 Both;   acls::create;
-    DeleteAclsRequest                   31 [1..=3]                 Both;   acls::delete;
-    DescribeConfigsRequest              32 [1..=4]                 Both;   configs::describe;
-    AlterConfigsRequest                 33 [0..=2]                 Both;   config_changes::alter;
+    AddPartitionsToTxnRequest           24 [0..=5]                 Broker; transactions::add_partitions;
+    AddOffsetsToTxnRequest              25 [0..=4]                 Broker; transactions::add_offsets;
+    EndTxnRequest                       26 [0..=5]                 Broker; transactions::end;
+    WriteTxnMarkersRequest              27 [1..=1]                 Broker; transactions::write_markers;
+    TxnOffsetCommitRequest              28 [0..=5]                 Broker; transactional_offsets::commit;
+    DescribeAclsRequest                 29 [1..=3]                 Both; acls::describe;
+    CreateAclsRequest                   30 [1..=3]                 Forwarded; acls::create;
+    DeleteAclsRequest                   31 [1..=3]                 Forwarded; acls::delete;
+    DescribeConfigsRequest              32 [1..=4]                 Both; configs::describe;
+    AlterConfigsRequest                 33 [0..=2]                 Forwarded; config_changes::forward_alter, config_changes::alter;
     AlterReplicaLogDirsRequest          34 [1..=2]                 Broker; log_dirs::alter;
     DescribeLogDirsRequest              35 [1..=4]                 Broker; log_dirs::describe;
-    SaslAuthenticateRequest             36 [0..=2]                 Both;   sasl::authenticate;
-    CreatePartitionsRequest             37 [0..=3]                 Both;   topics::create_partitions;
+    SaslAuthenticateRequest             36 [0..=2]                 Both; sasl::authenticate;
+    CreatePartitionsRequest             37 [0..=3]                 Forwarded; topics::create_partitions;
     DeleteGroupsRequest                 42 [0..=2]                 Broker; groups::delete;
-    ElectLeadersRequest                 43 [0..=2]                 Both;   elections::elect;
-    IncrementalAlterConfigsRequest      44 [0..=1]                 Both;   config_changes::incremental_alter;
-    AlterPartitionReassignmentsRequest  45 [0..=1]                 Both;   reassignments::alter;
-    ListPartitionReassignmentsRequest   46 [0..=0]                 Both;   reassignments::list;
+    ElectLeadersRequest                 43 [0..=2]                 Forwarded; elections::elect;
+    IncrementalAlterConfigsRequest      44 [0..=1]                 Forwarded; config_changes::forward_incremental_alter, config_changes::incremental_alter;
+    AlterPartitionReassignmentsRequest  45 [0..=1]                 Forwarded; reassignments::alter;
+    ListPartitionReassignmentsRequest   46 [0..=0]                 Forwarded; reassignments::list;
     OffsetDeleteRequest                 47 [0..=0]                 Broker; offsets::delete;
     DescribeClientQuotasRequest         48 [0..=1]                 Broker; client_quotas::describe;
-    DescribeUserScramCredentialsRequest 50 [0..=0]                 Both;   scram::describe;
-    DescribeQuorumRequest               55 [0..=2]                 Both;   quorum::describe_quorum;
-    UpdateFeaturesRequest               57 [0..=2]                 Both;   quorum::update_features;
-    DescribeClusterRequest              60 [0..=2]                 Both;   metadata::describe_cluster;
+    DescribeUserScramCredentialsRequest 50 [0..=0]                 Both; scram::describe;
+    DescribeQuorumRequest               55 [0..=2]                 Forwarded; quorum::forward_describe_quorum, quorum::describe_quorum;
+    AlterPartitionRequest               56 [2..=3]                 Controller; replica_changes::alter_partition;
+    UpdateFeaturesRequest               57 [0..=2]                 Forwarded; quorum::update_features;
+    EnvelopeRequest                     58 [0..=0]                 Controller; envelope::open;
+    FetchSnapshotRequest                59 [0..=1]                 Controller; metadata_log::fetch_snapshot;
+    DescribeClusterRequest              60 [0..=2]                 Both; metadata::describe_cluster;
     DescribeProducersRequest            61 [0..=0]                 Broker; producers::describe_producers;
-    UnregisterBrokerRequest             64 [0..=0]                 Both;   quorum::unregister_broker;
+    BrokerRegistrationRequest           62 [0..=4]                 Controller; registration::register_broker;
+    BrokerHeartbeatRequest              63 [0..=1]                 Controller; registration::heartbeat;
+    UnregisterBrokerRequest             64 [0..=0]                 Forwarded; quorum::unregister_broker;
+    DescribeTransactionsRequest         65 [0..=0]                 Broker; transaction_listing::describe;
+    ListTransactionsRequest             66 [0..=2]                 Broker; transaction_listing::list;
+    AllocateProducerIdsRequest          67 [0..=0]                 Controller; producers::allocate_producer_ids;
     ConsumerGroupHeartbeatRequest       68 [0..=1]                 Broker; consumer_groups::heartbeat;
     ConsumerGroupDescribeRequest        69 [0..=1]                 Broker; consumer_groups::describe;
+    ControllerRegistrationRequest       70 [0..=0]                 Controller; registration::register_controller;
+    AssignReplicasToDirsRequest         73 [0..=0]                 Controller; replica_changes::assign_to_dirs;
     ListConfigResourcesRequest          74 [0..=1]                 Broker; configs::list_resources;
     DescribeTopicPartitionsRequest      75 [0..=0]                 Broker; metadata::describe_topic_partitions;
+    VoterMessageRequest              16962 [0..=0]                 Controller; metadata_log::voter_message;
 }
 
 const METADATA_KEY: i16 = 3;
@@ -228,105 +288,175 @@ fn find_api(key: i16) -> Option<&'static Api> {
     Some(&APIS[index])
 }
 
-/// Passes each request to the handler of its API.
-pub(crate) struct ApiDispatcher {
-    broker: Arc<BrokerServices>,
-}
-
-impl ApiDispatcher {
-    pub(crate) fn new(broker: Arc<BrokerServices>) -> Self {
-        Self { broker }
-    }
+/// Passes each request to the handler of its API in one role of the node.
+pub(crate) enum ApiDispatcher {
+    Broker(Arc<BrokerServices>),
+    Controller(Arc<ControllerServices>),
 }
 
 impl Service for ApiDispatcher {
     fn frame_limit(&self) -> usize {
-        let config = self.broker.options.startup_config();
-        usize::try_from(config.socket_request_max_bytes).unwrap_or(0)
+        let node = match self {
+            Self::Broker(broker) => &broker.node,
+            Self::Controller(controller) => &controller.node,
+        };
+        usize::try_from(node.options.startup_config().socket_request_max_bytes).unwrap_or(0)
     }
 
-    fn call(
-        &self,
-        session: &Arc<Session>,
-        frame: Bytes,
-    ) -> BoxFuture<'static, Result<EncodedReply, CloseConnection>> {
-        match self.accept_request(session, frame) {
-            Ok((api, context, call)) => (api.call)(context, call),
-            Err(reply) => Box::pin(std::future::ready(reply)),
+    fn call(&self, session: &Arc<Session>, frame: Bytes) -> ReplyFuture {
+        match self {
+            Self::Broker(broker) => call_broker(broker, session, frame),
+            Self::Controller(controller) => {
+                call_controller(controller, session, Origin::Connection, frame)
+            }
         }
     }
 }
 
-impl ApiDispatcher {
-    /// Reads the header of a request and finds its API; an error is the final reply.
-    fn accept_request(
-        &self,
-        session: &Arc<Session>,
-        mut frame: Bytes,
-    ) -> Result<
-        (&'static Api, RequestContext, ReceivedRequest),
-        Result<EncodedReply, CloseConnection>,
-    > {
-        let close = |cause, client_id| Err(Err(CloseConnection { cause, client_id }));
-        let Some(prefix) = RequestPrefix::parse(&frame) else {
-            let len = frame.len();
-            let cause = format!("a frame of {len} bytes is too short for a request header");
-            return close(cause, None);
-        };
-        let (version, correlation_id) = (prefix.api_version, prefix.correlation_id);
-        let served = |api: &&Api| api.scope.includes(session.kind);
-        let Some(api) = find_api(prefix.api_key).filter(served) else {
-            let client_id = header::strip_request_header(&mut frame, false).unwrap_or_default();
-            let key = prefix.api_key;
-            let cause = format!("the API key {key} is not supported on this listener");
-            return close(cause, client_id);
-        };
-        let name = api.name();
-        let client_id = header::strip_request_header(&mut frame, (api.is_flexible)(version));
-        if !(api.min..=api.max).contains(&version) {
-            if api.key == API_VERSIONS_KEY {
-                return Err(unsupported_version_reply(correlation_id));
-            }
-            let cause = format!("{name} version {version} is not supported");
-            return close(cause, client_id.unwrap_or_default());
+/// Passes the requests of this node to the handlers of its own controller.
+pub(crate) struct LocalDispatcher {
+    controller: Arc<ControllerServices>,
+    session: Arc<Session>,
+}
+
+impl LocalDispatcher {
+    pub(crate) fn new(controller: Arc<ControllerServices>, listener: &str) -> Self {
+        let address = ([127, 0, 0, 1], 0).into();
+        let session = Arc::new(Session {
+            listener: listener.into(),
+            kind: ListenerKind::Controller,
+            peer: address,
+            local: address,
+            principal: Principal::ANONYMOUS,
+            read_pause: Default::default(),
+            end: Default::default(),
+        });
+        Self {
+            controller,
+            session,
         }
-        let client_id = match client_id {
-            Ok(client_id) => client_id,
-            Err(error) => {
-                let cause = format!("the header of the {name} request cannot be decoded: {error}");
-                return close(cause, None);
-            }
-        };
-        debug!(
-            target: loggers::REQUEST_LOG_TARGET,
-            api = name,
-            version,
-            correlation_id,
-            client = client_id.as_ref().map(|id| id.as_str()),
-            listener = %session.listener,
-            peer = %session.peer,
-            "request"
-        );
-        if ![METADATA_KEY, API_VERSIONS_KEY].contains(&api.key) {
-            self.broker.reachability.request_received(session);
-        }
-        let context = RequestContext {
-            broker: self.broker.clone(),
-            session: session.clone(),
-            version,
-            client_id,
-            metadata: self.broker.metadata.borrow().clone(),
-        };
-        let call = ReceivedRequest {
-            correlation_id,
-            allows_pipelining: api.pipelining.allows(&frame),
-            body: frame,
-        };
-        Ok((api, context, call))
     }
+}
+
+impl LocalController for LocalDispatcher {
+    fn execute(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+        let reply = call_controller(&self.controller, &self.session, Origin::ThisNode, request);
+        Box::pin(serve::response_bytes(reply))
+    }
+}
+
+fn call_broker(broker: &Arc<BrokerServices>, session: &Arc<Session>, frame: Bytes) -> ReplyFuture {
+    let select = |api: &Api| Some((api.key, api.handlers.broker?));
+    let ((key, handler), common, call) = match accept_request(&broker.node, session, frame, select)
+    {
+        Ok(accepted) => accepted,
+        Err(reply) => return Box::pin(std::future::ready(reply)),
+    };
+    if ![METADATA_KEY, API_VERSIONS_KEY].contains(&key) {
+        broker.reachability.request_received(session);
+    }
+    let broker = broker.clone();
+    handler(RequestContext { broker, common }, call)
+}
+
+fn call_controller(
+    controller: &Arc<ControllerServices>,
+    session: &Arc<Session>,
+    origin: Origin,
+    frame: Bytes,
+) -> ReplyFuture {
+    match accept_request(&controller.node, session, frame, |api| {
+        api.handlers.controller
+    }) {
+        Ok((handler, common, call)) => {
+            let controller = controller.clone();
+            handler(
+                ControllerContext {
+                    controller,
+                    origin,
+                    common,
+                },
+                call,
+            )
+        }
+        Err(reply) => Box::pin(std::future::ready(reply)),
+    }
+}
+
+/// Reads the header of a request and selects the handler of its API; an error is the final reply.
+fn accept_request<H>(
+    node: &Arc<NodeServices>,
+    session: &Arc<Session>,
+    mut frame: Bytes,
+    select: impl FnOnce(&Api) -> Option<H>,
+) -> Result<(H, NodeContext, ReceivedRequest), Result<EncodedReply, CloseConnection>> {
+    let close = |cause, client_id| Err(Err(CloseConnection { cause, client_id }));
+    let Some(prefix) = RequestPrefix::parse(&frame) else {
+        let len = frame.len();
+        let cause = format!("a frame of {len} bytes is too short for a request header");
+        return close(cause, None);
+    };
+    let (version, correlation_id) = (prefix.api_version, prefix.correlation_id);
+    let served = |api| Some((api, select(api)?));
+    let Some((api, handler)) = find_api(prefix.api_key).and_then(served) else {
+        let client_id = header::strip_request_header(&mut frame, false).unwrap_or_default();
+        let key = prefix.api_key;
+        let cause = format!("the API key {key} is not supported on this listener");
+        return close(cause, client_id);
+    };
+    let name = api.name();
+    let client_id = header::strip_request_header(&mut frame, (api.is_flexible)(version));
+    if !(api.min..=api.max).contains(&version) {
+        if api.key == API_VERSIONS_KEY {
+            return Err(unsupported_version_reply(correlation_id));
+        }
+        let cause = format!("{name} version {version} is not supported");
+        return close(cause, client_id.unwrap_or_default());
+    }
+    let client_id = match client_id {
+        Ok(client_id) => client_id,
+        Err(error) => {
+            let cause = format!("the header of the {name} request cannot be decoded: {error}");
+            return close(cause, None);
+        }
+    };
+    debug!(
+        target: loggers::REQUEST_LOG_TARGET,
+        api = name,
+        version,
+        correlation_id,
+        client = client_id.as_ref().map(|id| id.as_str()),
+        listener = %session.listener,
+        peer = %session.peer,
+        principal = %session.principal,
+        "request"
+    );
+    let context = NodeContext {
+        node: node.clone(),
+        session: session.clone(),
+        version,
+        client_id,
+        metadata: node.metadata.borrow().clone(),
+    };
+    let call = ReceivedRequest {
+        correlation_id,
+        allows_pipelining: api.pipelining.allows(&frame),
+        body: frame,
+    };
+    Ok((handler, context, call))
 }
 
 impl Api {
+    /// Whether ApiVersions lists this API on a kind of listener.
+    fn is_listed_on(&self, kind: ListenerKind) -> bool {
+        match kind {
+            ListenerKind::Broker => self.handlers.broker.is_some(),
+            ListenerKind::Controller => {
+                self.handlers.controller.is_some() && self.key != VoterMessageRequest::KEY
+            }
+        }
+    }
+
     fn name(&self) -> &'static str {
         let name = self.request_type;
         name.strip_suffix("Request").unwrap_or(name)
@@ -339,6 +469,9 @@ fn unsupported_version_reply(correlation_id: i32) -> Result<EncodedReply, CloseC
         .map(EncodedReply::Now)
         .map_err(|error| CloseConnection::new(error.to_string()))
 }
+
+#[cfg(test)]
+mod access_test;
 
 #[cfg(test)]
 mod tests {

@@ -32,11 +32,13 @@ use super::context::RequestContext;
 use super::serve::{Refuse, Reply};
 use super::text::{to_arc_str, to_str_bytes, topic_name};
 use crate::base::TopicId;
+use crate::coordinator::entry::Producer;
 use crate::coordinator::group::requests::{
     CommitOffsets, CommittedPartition, CommittedTopic, DeleteOffsets, FetchOffsets, FetchedOffset,
     FetchedTopic, RequestedTopic,
 };
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{Operation, Resource};
 
 /// The value of a retention time that the request does not set.
 const NOT_GIVEN: i64 = -1;
@@ -68,13 +70,32 @@ pub(super) async fn commit(
     ctx: RequestContext,
     request: Arc<OffsetCommitRequest>,
 ) -> Result<Reply<OffsetCommitResponse>, Refusal> {
-    let unknown = ErrorCode::UnknownTopicOrPartition;
+    let codes = commit_offsets(&ctx, &request, std::future::ready(Ok(None))).await?;
+    let response = commit_response(&request, |topic, partition| codes[topic][partition]);
+    Ok(response.into())
+}
+
+/// Returns the error code of each partition. `producer` yields the transaction of the offsets, if
+/// any, and runs only if there is something to commit.
+pub(super) async fn commit_offsets(
+    ctx: &RequestContext,
+    request: &OffsetCommitRequest,
+    producer: impl Future<Output = Result<Option<Producer>, ErrorCode>>,
+) -> Result<Vec<Vec<ErrorCode>>, ErrorCode> {
+    ctx.authorize(Operation::Read, Resource::Group(&request.group_id))?;
     let topics = request.topics.iter();
-    let codes = topics.map(|topic| vec![unknown; topic.partitions.len()]);
+    let codes = topics.map(|topic| {
+        let readable = ctx.authorize(Operation::Read, Resource::Topic(&topic.name));
+        let code = readable.err().unwrap_or(ErrorCode::UnknownTopicOrPartition);
+        vec![code; topic.partitions.len()]
+    });
     let mut codes: Vec<Vec<ErrorCode>> = codes.collect();
-    let (places, known) = select_known_topics(&ctx, &request.topics);
+    let (places, known) = select_known_topics(ctx, &request.topics, &codes);
     if !known.is_empty() {
-        let committed = commit_to_group(&ctx, &request, known).await;
+        let committed = match producer.await {
+            Ok(producer) => commit_to_group(ctx, request, known, producer).await,
+            Err(code) => Err(code),
+        };
         for (at, (topic, partitions)) in places.into_iter().enumerate() {
             for (nth, partition) in partitions.into_iter().enumerate() {
                 let result = match &committed {
@@ -85,21 +106,25 @@ pub(super) async fn commit(
             }
         }
     }
-    let response = commit_response(&request, |topic, partition| codes[topic][partition]);
-    Ok(response.into())
+    Ok(codes)
 }
 
 /// The index of each existing topic in a request, with the indexes of its existing partitions.
 type RequestPositions = Vec<(usize, Vec<usize>)>;
 
-/// Selects the existing partitions of a request, and returns their positions in it.
+/// Selects the existing partitions of a request that the client may read, and returns their
+/// positions in it.
 fn select_known_topics(
     ctx: &RequestContext,
     topics: &[OffsetCommitRequestTopic],
+    codes: &[Vec<ErrorCode>],
 ) -> (RequestPositions, Vec<CommittedTopic>) {
     let mut positions = Vec::new();
     let mut known = Vec::new();
     for (at, topic) in topics.iter().enumerate() {
+        if codes[at].first() == Some(&ErrorCode::TopicAuthorizationFailed) {
+            continue;
+        }
         let Some(found) = ctx.image().topics.topic_by_name(&topic.name) else {
             continue;
         };
@@ -134,6 +159,7 @@ async fn commit_to_group(
     ctx: &RequestContext,
     request: &OffsetCommitRequest,
     topics: Vec<CommittedTopic>,
+    producer: Option<Producer>,
 ) -> Result<Vec<Vec<Result<(), ErrorCode>>>, ErrorCode> {
     let group_request = CommitOffsets {
         group: to_arc_str(&request.group_id),
@@ -141,12 +167,12 @@ async fn commit_to_group(
         member: to_arc_str(&request.member_id),
         instance: request.group_instance_id.as_ref().map(to_arc_str),
         retention_ms: Some(request.retention_time_ms).filter(|ms| *ms != NOT_GIVEN),
-        supports_member_epochs: ctx.version >= 9,
-        producer: None,
+        supports_member_epochs: ctx.version >= 9 || producer.is_some(),
+        producer,
         topics,
     };
     let group = group_request.group.clone();
-    let config = ctx.broker.options.startup_config();
+    let config = ctx.node.options.startup_config();
     let timeout_ms = u64::try_from(config.offsets_commit_timeout_ms).unwrap_or(0);
     let timeout = Duration::from_millis(timeout_ms);
     let committed = tokio::time::timeout(timeout, ctx.broker.groups.send(&group, group_request));
@@ -244,6 +270,7 @@ async fn fetch_group_offsets(
     requested: &RequestedGroup<'_>,
     require_stable: bool,
 ) -> Result<Vec<FetchedTopic>, ErrorCode> {
+    ctx.authorize(Operation::Describe, Resource::Group(requested.group))?;
     let known = &ctx.image().topics;
     let to_requested_topic = |(name, partitions): &(&TopicName, &[i32])| RequestedTopic {
         name: to_arc_str(name),
@@ -252,16 +279,33 @@ async fn fetch_group_offsets(
             .map_or(TopicId::ZERO, |topic| topic.id),
         partitions: partitions.to_vec(),
     };
-    let topics = requested.topics.as_ref();
+    let topics = requested.topics.iter().flatten();
+    let (topics, refused): (Vec<_>, Vec<_>) =
+        topics.partition(|(name, _)| ctx.visible(Resource::Topic(name)));
+    let is_for_all = requested.topics.is_none();
     let group_request = FetchOffsets {
         group: to_arc_str(requested.group),
         member: requested.member.map(to_arc_str),
         epoch: requested.epoch,
-        topics: topics.map(|topics| topics.iter().map(to_requested_topic).collect()),
+        topics: (!is_for_all).then(|| topics.into_iter().map(to_requested_topic).collect()),
         require_stable,
     };
     let groups = &ctx.broker.groups;
-    groups.send(requested.group, group_request).await?
+    let mut fetched = groups.send(requested.group, group_request).await??;
+    if is_for_all {
+        fetched.retain(|topic| ctx.visible(Resource::Topic(&topic.name)));
+    }
+    let refused = refused.into_iter();
+    fetched.extend(refused.map(|it| refused_topic(it, ErrorCode::TopicAuthorizationFailed)));
+    Ok(fetched)
+}
+
+fn refused_topic((name, partitions): &(&TopicName, &[i32]), code: ErrorCode) -> FetchedTopic {
+    let partitions = partitions.iter().map(|index| (*index, Err(code)));
+    FetchedTopic {
+        name: to_arc_str(name),
+        partitions: partitions.collect(),
+    }
 }
 
 /// The result for one group: its committed offsets by topic, and an error for the whole group.
@@ -276,14 +320,9 @@ fn refused_group_offsets(
     if carries_group_error(version) {
         return (Vec::new(), code);
     }
-    let topics = requested.topics.iter().flatten().map(|(name, partitions)| {
-        let partitions = partitions.iter().map(|index| (*index, Err(code)));
-        FetchedTopic {
-            name: to_arc_str(name),
-            partitions: partitions.collect(),
-        }
-    });
-    (topics.collect(), ErrorCode::None)
+    let topics = requested.topics.iter().flatten();
+    let refused = topics.map(|topic| refused_topic(topic, code));
+    (refused.collect(), ErrorCode::None)
 }
 
 fn fetch_response(version: i16, results: Vec<(StrBytes, GroupOffsets)>) -> OffsetFetchResponse {
@@ -354,12 +393,24 @@ pub(super) async fn delete(
     ctx: RequestContext,
     request: Arc<OffsetDeleteRequest>,
 ) -> Result<Reply<OffsetDeleteResponse>, Refusal> {
-    let is_known = |topic: &str, index| ctx.image().partition(topic, index).is_some();
-    let known = request.topics.iter().map(|topic| {
-        let partitions = topic.partitions.iter().map(|it| it.partition_index);
-        let partitions = partitions.filter(|index| is_known(&topic.name, *index));
-        (to_arc_str(&topic.name), partitions.collect::<Vec<_>>())
-    });
+    ctx.authorize(Operation::Delete, Resource::Group(&request.group_id))?;
+    let topics = request.topics.iter();
+    let readable = topics.map(|it| ctx.authorize(Operation::Read, Resource::Topic(&it.name)));
+    let readable: Vec<Result<(), ErrorCode>> = readable.collect();
+    let check = |readable: &Result<(), ErrorCode>, topic: &str, index| {
+        let known = ctx.image().partition(topic, index);
+        readable.and(known.map(|_| ()).ok_or(ErrorCode::UnknownTopicOrPartition))
+    };
+    let known = request
+        .topics
+        .iter()
+        .zip(&readable)
+        .map(|(topic, readable)| {
+            let partitions = topic.partitions.iter().map(|it| it.partition_index);
+            let partitions =
+                partitions.filter(|index| check(readable, &topic.name, *index).is_ok());
+            (to_arc_str(&topic.name), partitions.collect::<Vec<_>>())
+        });
     let group_request = DeleteOffsets {
         group: to_arc_str(&request.group_id),
         topics: known.collect(),
@@ -369,12 +420,13 @@ pub(super) async fn delete(
     }
     let group = group_request.group.clone();
     let deleted = ctx.broker.groups.send(&group, group_request).await??;
-    let topics = request.topics.iter().zip(deleted).map(|(topic, deleted)| {
+    let topics = request.topics.iter().zip(&readable).zip(deleted);
+    let topics = topics.map(|((topic, readable), deleted)| {
         let mut deleted = deleted.into_iter();
         let partitions = topic.partitions.iter().map(|it| {
-            let error = match is_known(&topic.name, it.partition_index) {
-                true => deleted.next().and_then(Result::err),
-                false => Some(ErrorCode::UnknownTopicOrPartition),
+            let error = match check(readable, &topic.name, it.partition_index) {
+                Ok(()) => deleted.next().and_then(Result::err),
+                Err(code) => Some(code),
             };
             OffsetDeleteResponsePartition::default()
                 .with_partition_index(it.partition_index)

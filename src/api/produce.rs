@@ -5,7 +5,7 @@
 //! - v5 log start offset · v7 zstd (KIP-110) · v8 errors by record (KIP-467) · v10 the new leader
 //!   (KIP-951) · v11 and v12 change transactions only (KIP-890) · v13 topics by id (KIP-516).
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,11 +18,15 @@ use kafka_protocol::messages::{BrokerId, ProduceRequest, ProduceResponse};
 use kafka_protocol::protocol::StrBytes;
 
 use super::context::RequestContext;
+use super::producers::producer_epoch;
 use super::serve::{Refuse, Reply};
+use super::text::{to_str_bytes, topic_name};
+use super::verification::{ProducerProtocol, WritingTransaction};
 use crate::base::{LeaderEpoch, TopicId};
 use crate::log::log::LogAppendInfo;
-use crate::log::producers::AppendOrigin;
-use crate::log::validator::{self, Rejection};
+use crate::log::producers::TransactionVerification;
+use crate::log::rejection::{RecordError, Rejection};
+use crate::log::validator;
 use crate::metadata::image::topics::Topic;
 use crate::metadata::names;
 use crate::os::clock;
@@ -31,7 +35,9 @@ use crate::protocol::produce::ProduceResponseFrame;
 use crate::protocol::records::batch::{self, BatchHeader};
 use crate::protocol::records::compress::Codec;
 use crate::replica::commit;
+use crate::replica::fault::PartitionFault;
 use crate::replica::partition::{NotAppended, Partition};
+use crate::security::acl::{Operation, Resource};
 
 fn carries_topic_ids(version: i16) -> bool {
     version >= 13
@@ -51,6 +57,10 @@ fn carries_current_leader(version: i16) -> bool {
 
 /// The most invalid records that one response lists, in all its partitions together.
 const RECORD_ERRORS_MAX: usize = 10_000;
+
+/// How long a follower holds a request in case it was just elected. A producer can learn that from
+/// another broker first, and would pause for `retry.backoff.ms` after a refusal.
+const ELECTION_WAIT_MAX: Duration = Duration::from_millis(25);
 
 /// The client id that allows Kafka's own tools to write to internal topics (AdminUtils).
 const ADMIN_CLIENT_ID: &str = "__admin_client";
@@ -76,7 +86,7 @@ impl Refuse for ProduceRequest {
 /// Why the records of one partition were not appended.
 struct PartitionFailure {
     refusal: Refusal,
-    record_errors: Vec<validator::RecordError>,
+    record_errors: Vec<RecordError>,
     log_start_offset: i64,
 }
 
@@ -96,10 +106,16 @@ impl From<ErrorCode> for PartitionFailure {
     }
 }
 
+impl From<PartitionFault> for PartitionFailure {
+    fn from(fault: PartitionFault) -> Self {
+        ErrorCode::from(fault).into()
+    }
+}
+
 impl From<Rejection> for PartitionFailure {
     fn from(rejection: Rejection) -> Self {
         Self {
-            refusal: rejection.refusal,
+            refusal: Refusal::from(&rejection),
             record_errors: rejection.record_errors,
             log_start_offset: rejection.log_start_offset.unwrap_or(-1),
         }
@@ -110,7 +126,7 @@ impl From<NotAppended> for PartitionFailure {
     fn from(error: NotAppended) -> Self {
         match error {
             NotAppended::Rejected(rejection) => (*rejection).into(),
-            NotAppended::Unavailable(code) => code.into(),
+            NotAppended::Unavailable(fault) => fault.into(),
         }
     }
 }
@@ -127,24 +143,28 @@ pub(super) async fn produce(
     ctx: RequestContext,
     request: Arc<ProduceRequest>,
 ) -> Result<Reply<ProduceResponseFrame>, Refusal> {
-    if !(-1..=1).contains(&request.acks) {
-        return Err(ErrorCode::InvalidRequiredAcks.into());
-    }
+    refuse_transactional_records(&ctx, &request)?;
     let timeout_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
-    let deadline = clock::now() + Duration::from_millis(timeout_ms);
+    let received = clock::now();
+    let deadline = received + Duration::from_millis(timeout_ms);
+    let verifications = match &request.transactional_id {
+        Some(id) => Box::pin(verify_batches(&ctx, id, &request)).await?,
+        None => Verifications::new(),
+    };
     let mut response = ProduceResponse::default();
     let mut pending = Vec::new();
-    refuse_transactional_records(&request)?;
     let last = last_positions(&request, ctx.version);
     let mut record_errors = RECORD_ERRORS_MAX;
     for (at, topic) in request.topic_data.iter().enumerate() {
+        let writable = find_writable_topic(&ctx, topic);
         let mut outcomes = Vec::with_capacity(topic.partition_data.len());
         for (place, data) in topic.partition_data.iter().enumerate() {
             let key = partition_key(topic, data.index, ctx.version);
             if last.get(&key).is_some_and(|last| *last != (at, place)) {
                 continue;
             }
-            let outcome = append_batch(&ctx, &request, topic, data).await;
+            let outcome =
+                append_batch(&ctx, &request, writable, data, received, &verifications).await;
             // A request can have many batches that fail without waiting. Other tasks must run too.
             tokio::task::coop::consume_budget().await;
             outcomes.push(match outcome {
@@ -168,18 +188,23 @@ pub(super) async fn produce(
     if request.acks == 0 {
         return Ok(finish_without_response(&response));
     }
-    add_current_leaders(&ctx, &request, &mut response);
     if pending.is_empty() {
+        add_current_leaders(&ctx, &mut response);
         return Ok(Reply::Now(ProduceResponseFrame(response)));
     }
-    let version = ctx.version;
+    // The names refer to the frame of the request, whose records must not stay in memory.
+    for topic in &mut response.responses {
+        topic.name = topic_name(&topic.name);
+    }
     Ok(Reply::Pending(Box::pin(async move {
         for ((topic, place), commit) in pending {
-            if let Err(code) = commit.wait(deadline).await {
+            if let Err(fault) = commit.wait(ctx.node.shutdown.sleep_until(deadline)).await {
                 let outcome = &mut response.responses[topic].partition_responses[place];
-                *outcome = failure_response(version, outcome.index, &code.into());
+                // The offsets of the append stay in the response (DelayedProduce).
+                outcome.error_code = ErrorCode::from(fault).code();
             }
         }
+        add_current_leaders(&ctx, &mut response);
         ProduceResponseFrame(response)
     })))
 }
@@ -202,10 +227,10 @@ impl PendingCommit {
         }
     }
 
-    async fn wait(self, deadline: Instant) -> Result<(), ErrorCode> {
+    async fn wait(self, timeout: impl Future<Output = ()>) -> Result<(), PartitionFault> {
         let (partition, end) = (self.partition, self.end_offset);
         match self.for_all_replicas {
-            true => commit::wait_until_committed_by(partition, end, self.epoch, deadline).await,
+            true => commit::wait_until_committed_by(partition, end, self.epoch, timeout).await,
             false => partition.flush_if_required(end).await,
         }
     }
@@ -215,7 +240,13 @@ fn must_wait_for_commit(acks: i16, batch: &AppendedBatch) -> bool {
     let end = batch.appended.last_offset + 1;
     let owes_flush = batch.partition.needs_flush_before_response(end);
     match acks {
-        -1 => owes_flush || batch.partition.high_watermark() < end,
+        -1 => {
+            owes_flush
+                || !matches!(
+                    batch.partition.is_committed(end, batch.leader_epoch),
+                    Ok(true)
+                )
+        }
         0 => {
             if owes_flush {
                 batch.partition.flush_in_background();
@@ -257,47 +288,154 @@ fn last_positions(
     last
 }
 
-/// Refuses the whole request if it has transactional records but no transactional id.
-fn refuse_transactional_records(request: &ProduceRequest) -> Result<(), Refusal> {
+/// Refuses the whole request if it has transactional records, but no transactional id that the
+/// client may use.
+fn refuse_transactional_records(
+    ctx: &RequestContext,
+    request: &ProduceRequest,
+) -> Result<(), Refusal> {
+    let id = request.transactional_id.as_ref();
+    if id.is_some_and(|id| ctx.may(Operation::Write, Resource::TransactionalId(id))) {
+        return Ok(());
+    }
     let topics = request.topic_data.iter();
     let mut partitions = topics.flat_map(|topic| &topic.partition_data);
-    let is_transactional = |data: &PartitionProduceData| {
-        let records = data.records.as_ref();
-        let claims = records.filter(|records| batch::has_transactional_bit(records));
-        let header = claims.map(validator::check_single_batch);
-        matches!(header, Some(Ok(header)) if header.is_transactional())
-    };
-    if request.transactional_id.is_none() && partitions.any(is_transactional) {
+    if partitions.any(|data| transactional_header(data).is_some()) {
         return Err(ErrorCode::TransactionalIdAuthorizationFailed.into());
     }
     Ok(())
 }
 
+fn transactional_header(data: &PartitionProduceData) -> Option<BatchHeader> {
+    let records = data
+        .records
+        .as_ref()
+        .filter(|records| batch::has_transactional_bit(records));
+    validator::check_single_batch(records?)
+        .ok()
+        .filter(BatchHeader::is_transactional)
+}
+
+/// For each partition with a transactional batch, what its append needs or why it is refused.
+type Verifications = BTreeMap<(TopicId, i32), Result<TransactionVerification, Refusal>>;
+
+/// Verifies all transactional batches with at most one request to their coordinator.
+async fn verify_batches(
+    ctx: &RequestContext,
+    transactional_id: &str,
+    request: &ProduceRequest,
+) -> Result<Verifications, Refusal> {
+    let (mut sender, mut written) = (None, BTreeMap::new());
+    for topic in &request.topic_data {
+        let Ok(found) = find_writable_topic(ctx, topic) else {
+            continue;
+        };
+        for data in &topic.partition_data {
+            let Some(header) = transactional_header(data).filter(BatchHeader::has_producer_id)
+            else {
+                continue;
+            };
+            let producer = producer_epoch(header.producer_id.into(), header.producer_epoch);
+            if *sender.get_or_insert(producer) != producer {
+                let message = "Transactional records contained more than one producer ID";
+                return Err(Refusal::new(ErrorCode::InvalidProducerIdMapping, message));
+            }
+            if check_batch(ctx, request.acks, &found.name, &header).is_ok()
+                && let Some(partition) = ctx.broker.replicas.partition(found.id, data.index)
+            {
+                written.insert((found.id, data.index), (partition, header.base_sequence));
+            }
+        }
+    }
+    let Some(producer) = sender else {
+        return Ok(Verifications::new());
+    };
+    let protocol = match ctx.version {
+        ..11 => ProducerProtocol::Original,
+        11 => ProducerProtocol::KnowsAbortableError,
+        12.. => ProducerProtocol::AddsImplicitly,
+    };
+    let transaction = WritingTransaction {
+        transactional_id,
+        producer,
+        protocol,
+    };
+    let (keys, partitions): (Vec<_>, Vec<_>) = written.into_iter().unzip();
+    let results = transaction.verify(ctx, &partitions).await.into_iter();
+    let results = results.map(|result| result.map_err(|code| unverified(&transaction, code)));
+    Ok(keys.into_iter().zip(results).collect())
+}
+
+fn unverified(transaction: &WritingTransaction<'_>, code: ErrorCode) -> Refusal {
+    if transaction.needs_retriable_code(code) {
+        let text = "Unable to verify the partition has been added to the transaction.";
+        return Refusal::new(
+            ErrorCode::NotEnoughReplicas,
+            format!("{text} Underlying error: {}", code.name()),
+        );
+    }
+    match code == ErrorCode::InvalidTxnState {
+        true => Refusal::new(code, "Partition was not added to the transaction"),
+        false => code.into(),
+    }
+}
+
 async fn append_batch(
     ctx: &RequestContext,
     request: &ProduceRequest,
-    topic: &TopicProduceData,
+    topic: Result<&Topic, ErrorCode>,
     data: &PartitionProduceData,
+    received: Instant,
+    verifications: &Verifications,
 ) -> Result<AppendedBatch, PartitionFailure> {
-    let found = find_topic(ctx, topic)?;
+    let found = topic?;
     if !found.partitions.contains_key(&data.index) {
         return Err(ErrorCode::UnknownTopicOrPartition.into());
     }
     // To null records, Kafka sends no response at all.
     let records = data.records.clone().unwrap_or_default();
     let header = validator::check_single_batch(&records)?;
-    check_batch(ctx, &found.name, &header)?;
+    check_batch(ctx, request.acks, &found.name, &header)?;
     let replicas = &ctx.broker.replicas;
-    let partition = replicas.partition_or_error(found.id, data.index)?;
-    let leader_epoch = partition.leader_and_isr().leader_epoch;
+    let partition = replicas.hosted_partition(found.id, data.index)?;
+    let leader_epoch = match partition.check_leader(-1) {
+        Ok(role) => role.leader_epoch,
+        Err(_) => {
+            Box::pin(partition.wait_for_election(received + ELECTION_WAIT_MAX)).await;
+            partition.check_leader(-1)?.leader_epoch
+        }
+    };
     let (is_compressed, acks_all) = (header.codec() != Ok(Codec::None), request.acks == -1);
-    let append = partition.append(records, is_compressed, AppendOrigin::Client, acks_all);
+    let verification = match header.is_transactional() && header.has_producer_id() {
+        // A partition that has arrived on this broker during the verification has no result.
+        true => verifications
+            .get(&(found.id, data.index))
+            .ok_or(ErrorCode::NotLeaderOrFollower)?
+            .clone()?,
+        false => TransactionVerification::NotRequired,
+    };
+    let append = partition.append(records, is_compressed, verification, acks_all);
     let appended = append.await?;
     Ok(AppendedBatch {
         partition,
         leader_epoch,
         appended,
     })
+}
+
+/// Returns a topic if the client may write to it. Whether a name exists is otherwise hidden.
+fn find_writable_topic<'a>(
+    ctx: &'a RequestContext,
+    topic: &TopicProduceData,
+) -> Result<&'a Topic, ErrorCode> {
+    let found = find_topic(ctx, topic);
+    let name = match found {
+        Ok(found) => &*found.name,
+        Err(code @ ErrorCode::UnknownTopicId) => return Err(code),
+        Err(_) => topic.name.as_str(),
+    };
+    ctx.authorize(Operation::Write, Resource::Topic(name))?;
+    found
 }
 
 fn find_topic<'a>(
@@ -317,6 +455,7 @@ fn find_topic<'a>(
 
 fn check_batch(
     ctx: &RequestContext,
+    acks: i16,
     topic: &str,
     header: &BatchHeader,
 ) -> Result<(), PartitionFailure> {
@@ -327,13 +466,12 @@ fn check_batch(
         );
         return Err(Refusal::new(ErrorCode::UnsupportedCompressionType, message).into());
     }
+    if !(-1..=1).contains(&acks) {
+        return Err(ErrorCode::InvalidRequiredAcks.into());
+    }
     let is_admin = ctx.client_id.as_deref() == Some(ADMIN_CLIENT_ID);
     if names::is_internal_topic(topic) && !is_admin {
         return Err(ErrorCode::InvalidTopicException.into());
-    }
-    if header.is_transactional() {
-        // This broker has no transactions, so every transactional id is unknown (KIP-890).
-        return Err(ErrorCode::InvalidProducerIdMapping.into());
     }
     Ok(())
 }
@@ -399,11 +537,11 @@ fn failure_response(
     }
     if carries_record_errors(version) {
         let message = failure.refusal.message.as_deref();
-        outcome.error_message = message.map(|text| StrBytes::from_string(text.to_owned()));
+        outcome.error_message = message.map(to_str_bytes);
         let errors = failure.record_errors.iter().map(|error| {
             BatchIndexAndErrorMessage::default()
                 .with_batch_index(error.batch_index)
-                .with_batch_index_error_message(Some(StrBytes::from_string(error.message.clone())))
+                .with_batch_index_error_message(Some(to_str_bytes(&error.message)))
         });
         outcome.record_errors = errors.collect();
     }
@@ -411,27 +549,25 @@ fn failure_response(
 }
 
 /// Adds the current leaders of partitions that this node does not lead (KIP-951).
-fn add_current_leaders(
-    ctx: &RequestContext,
-    request: &ProduceRequest,
-    response: &mut ProduceResponse,
-) {
+fn add_current_leaders(ctx: &RequestContext, response: &mut ProduceResponse) {
     if !carries_current_leader(ctx.version) {
         return;
     }
     let mut nodes = Vec::new();
-    for (topic, requested) in response.responses.iter_mut().zip(&request.topic_data) {
-        let Ok(found) = find_topic(ctx, requested) else {
-            continue;
+    for topic in &mut response.responses {
+        let topic_id = || match carries_topic_ids(ctx.version) {
+            true => Some(TopicId(topic.topic_id.into())),
+            false => ctx.image().topics.topic_id(&topic.name),
         };
         for outcome in &mut topic.partition_responses {
             if outcome.error_code == ErrorCode::NotLeaderOrFollower.code()
-                && let Some(partition) = found.partitions.get(&outcome.index)
+                && let Some(id) = topic_id()
+                && let Some((leader, epoch)) = ctx.broker.replicas.current_leader(id, outcome.index)
             {
                 outcome.current_leader = LeaderIdAndEpoch::default()
-                    .with_leader_id(BrokerId(partition.leader.0))
-                    .with_leader_epoch(partition.leader_epoch.0);
-                nodes.push(partition.leader);
+                    .with_leader_id(BrokerId(leader.0))
+                    .with_leader_epoch(epoch.0);
+                nodes.push(leader);
             }
         }
     }

@@ -1,73 +1,132 @@
-//! InitProducerId: versions 0-5. DescribeProducers: version 0.
+//! InitProducerId: versions 0-5. DescribeProducers: version 0. AllocateProducerIds: version 0.
 //!
 //! - Without a transactional id, InitProducerId always returns a new producer id with epoch 0.
 //! - InitProducerId: v2 flexible · v3 the producer's present id (KIP-360) · v4 PRODUCER_FENCED
 //!   (KIP-588) · v5 TRANSACTION_ABORTABLE (KIP-890)
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use kafka_protocol::messages::describe_producers_response::{
     PartitionResponse, ProducerState, TopicResponse,
 };
 use kafka_protocol::messages::{
-    DescribeProducersRequest, DescribeProducersResponse, InitProducerIdRequest,
-    InitProducerIdResponse,
+    AllocateProducerIdsRequest, AllocateProducerIdsResponse, DescribeProducersRequest,
+    DescribeProducersResponse, InitProducerIdRequest, InitProducerIdResponse,
 };
 use kafka_protocol::protocol::StrBytes;
-use parking_lot::Mutex;
 
 use super::context::RequestContext;
+use super::controller::ControllerContext;
 use super::serve::{Refuse, Reply};
-use super::text::error_message;
-use crate::base::ProducerId;
-use crate::controller::requests::AllocateProducerIds;
+use super::text::{error_message, to_arc_str};
+use crate::base::{NodeId, ProducerId};
+use crate::controller::requests::{AllocateProducerIds, ProducerIdBlock};
+use crate::coordinator::txn::TxnMachine;
+use crate::coordinator::txn::requests::{InitProducer, NotBumped, ProducerEpoch};
 use crate::log::producers::ActiveProducer;
+use crate::machine::request::Request;
 use crate::metadata::names;
 use crate::os::tasks;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{Operation, Resource};
 
 /// The value of a producer id or producer epoch that is not set.
 const NO_PRODUCER_ID: i64 = -1;
 
-/// The unused producer ids of this broker. The controller assigns them in blocks.
-#[derive(Debug, Default)]
-pub(crate) struct ProducerIdPool {
-    block: Mutex<Range<i64>>,
-    /// Locked while one task requests a new block, so that the others wait for it.
-    refill: tokio::sync::Mutex<()>,
+/// The longest time that a request waits for the controller to assign producer ids.
+const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(super) fn producer_epoch(
+    id: kafka_protocol::messages::ProducerId,
+    epoch: i16,
+) -> ProducerEpoch {
+    let id = ProducerId(id.0);
+    ProducerEpoch { id, epoch }
 }
 
-impl ProducerIdPool {
-    fn take_from_block(&self) -> Option<ProducerId> {
-        self.block.lock().next().map(ProducerId)
-    }
-
-    /// Returns an unused producer id. Requests a new block from the controller if none is left.
-    async fn allocate(&self, ctx: &RequestContext) -> Result<ProducerId, Refusal> {
-        loop {
-            if let Some(id) = self.take_from_block() {
-                return Ok(id);
-            }
-            let _turn = self.refill.lock().await;
-            if self.block.lock().is_empty() {
-                let block = ctx.send_to_controller(ctx.allocation_request()).await?;
-                *self.block.lock() = block.first.0..block.first.0 + i64::from(block.len);
-            }
-        }
+/// Replaces PRODUCER_FENCED for producers from before KIP-588.
+pub(super) fn fencing_code(code: ErrorCode, knows_producer_fenced: bool) -> ErrorCode {
+    match code == ErrorCode::ProducerFenced && !knows_producer_fenced {
+        true => ErrorCode::InvalidProducerEpoch,
+        false => code,
     }
 }
 
 impl RequestContext {
-    fn allocation_request(&self) -> AllocateProducerIds {
-        let id = self.broker.node_id;
-        let registered = self.image().brokers.registration(id);
-        AllocateProducerIds {
-            broker_id: id,
-            broker_epoch: registered.map_or(-1, |it| it.epoch),
+    /// Sends a request to the transaction coordinator, with an unused producer id if it needs one.
+    pub(super) async fn bump_epoch<A>(
+        &self,
+        transactional_id: &str,
+        request: impl Fn(Option<ProducerId>) -> A,
+    ) -> Result<ProducerEpoch, ErrorCode>
+    where
+        A: Request<TxnMachine, Response = Result<ProducerEpoch, NotBumped>>,
+    {
+        let mut unused_id = None;
+        loop {
+            match self
+                .broker
+                .transactions
+                .send(transactional_id, request(unused_id))
+                .await?
+            {
+                Ok(producer) => return Ok(producer),
+                Err(NotBumped::Refused(code)) => return Err(code),
+                Err(NotBumped::NeedsProducerId) => {
+                    unused_id = Some(Box::pin(self.new_producer_id()).await?)
+                }
+            }
         }
     }
+
+    /// Returns an unused producer id. Without a controller, the error makes the client retry.
+    async fn new_producer_id(&self) -> Result<ProducerId, ErrorCode> {
+        let allocation = self
+            .broker
+            .producer_ids
+            .allocate(|| self.request_producer_ids());
+        let allocated = tokio::time::timeout(ALLOCATION_TIMEOUT, allocation).await;
+        allocated
+            .ok()
+            .and_then(Result::ok)
+            .ok_or(ErrorCode::CoordinatorLoadInProgress)
+    }
+
+    async fn request_producer_ids(&self) -> Result<ProducerIdBlock, Refusal> {
+        let request = AllocateProducerIdsRequest::default()
+            .with_broker_id(self.node.node_id.0.into())
+            .with_broker_epoch(self.broker.broker_epoch);
+        let response = self
+            .broker
+            .controller
+            .call(&request, ALLOCATION_TIMEOUT)
+            .await;
+        let response = response.map_err(|_| ErrorCode::RequestTimedOut)?;
+        ErrorCode::check(response.error_code)?;
+        Ok(ProducerIdBlock {
+            first: ProducerId(response.producer_id_start.0),
+            len: response.producer_id_len,
+        })
+    }
+}
+
+/// Assigns the next block of producer ids to a broker.
+pub(super) async fn allocate_producer_ids(
+    ctx: ControllerContext,
+    request: Arc<AllocateProducerIdsRequest>,
+) -> Result<Reply<AllocateProducerIdsResponse>, Refusal> {
+    ctx.authorize_node()?;
+    let allocation = AllocateProducerIds {
+        broker_id: NodeId(request.broker_id.0),
+        broker_epoch: request.broker_epoch,
+    };
+    let block = ctx.controller.active.send(allocation).await?;
+    Ok(AllocateProducerIdsResponse::default()
+        .with_producer_id_start(block.first.0.into())
+        .with_producer_id_len(block.len)
+        .into())
 }
 
 impl Refuse for InitProducerIdRequest {
@@ -85,23 +144,54 @@ pub(super) async fn init_producer_id(
     ctx: RequestContext,
     request: Arc<InitProducerIdRequest>,
 ) -> Result<Reply<InitProducerIdResponse>, Refusal> {
+    match &request.transactional_id {
+        Some(id) => ctx.authorize(Operation::Write, Resource::TransactionalId(id))?,
+        None if ctx.may(Operation::IdempotentWrite, Resource::Cluster) => {}
+        // Whoever may write to some topic may do so with idempotence (KIP-679).
+        None if ctx.may(Operation::Write, Resource::AnyTopic) => {}
+        None => return Err(ErrorCode::ClusterAuthorizationFailed.into()),
+    }
     // The producer id and the epoch must be both set or both absent (KIP-360).
     if (request.producer_id.0 == NO_PRODUCER_ID)
         != (i64::from(request.producer_epoch) == NO_PRODUCER_ID)
     {
         return Err(ErrorCode::InvalidRequest.into());
     }
-    match &request.transactional_id {
-        None => {}
-        Some(id) if id.is_empty() => return Err(ErrorCode::InvalidRequest.into()),
-        // This broker has no transaction coordinator; FindCoordinator refuses such ids too.
-        Some(_) => return Err(ErrorCode::NotCoordinator.into()),
-    }
-    let id = ctx.broker.producer_ids.allocate(&ctx).await?;
+    let producer = match &request.transactional_id {
+        None => ProducerEpoch {
+            id: ctx.new_producer_id().await?,
+            epoch: 0,
+        },
+        Some(id) => init_transactional(&ctx, id, &request).await?,
+    };
     let response = InitProducerIdResponse::default()
-        .with_producer_id(id.0.into())
-        .with_producer_epoch(0);
+        .with_producer_id(producer.id.0.into())
+        .with_producer_epoch(producer.epoch);
     Ok(response.into())
+}
+
+async fn init_transactional(
+    ctx: &RequestContext,
+    id: &StrBytes,
+    request: &InitProducerIdRequest,
+) -> Result<ProducerEpoch, ErrorCode> {
+    let timeout_ms = request.transaction_timeout_ms;
+    let timeouts = 1..=ctx.node.options.startup_config().transaction_max_timeout_ms;
+    // The coordinator refuses an empty id, and that error comes first.
+    if !id.is_empty() && !timeouts.contains(&timeout_ms) {
+        return Err(ErrorCode::InvalidTransactionTimeout);
+    }
+    let current = Some(producer_epoch(request.producer_id, request.producer_epoch))
+        .filter(|it| it.id.0 != NO_PRODUCER_ID);
+    let init = |unused_id| InitProducer {
+        transactional_id: to_arc_str(id),
+        timeout_ms,
+        current,
+        unused_id,
+    };
+    ctx.bump_epoch(id, init)
+        .await
+        .map_err(|code| fencing_code(code, ctx.version >= 4))
 }
 
 impl Refuse for DescribeProducersRequest {
@@ -147,6 +237,7 @@ pub(super) async fn describe_producers(
 
 fn check_topic(ctx: &RequestContext, name: &str) -> Result<(), Refusal> {
     names::validate_topic_name(name)?;
+    ctx.authorize(Operation::Read, Resource::Topic(name))?;
     match ctx.image().topics.topic_by_name(name) {
         Some(_) => Ok(()),
         None => Err(ErrorCode::UnknownTopicOrPartition.into()),

@@ -19,13 +19,16 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::context::RequestContext;
+use super::controller::{ControllerContext, Origin};
 use super::serve::{Refuse, Reply};
 use super::text::{error_message, to_str_bytes};
 use crate::base::NodeId;
 use crate::controller::requests::{FeatureUpdate, UnregisterBroker, UpdateFeatures, UpgradeType};
 use crate::metadata::names::CLUSTER_METADATA_TOPIC;
+use crate::os::tasks;
 use crate::protocol::error::{ErrorCode, Refusal};
-use crate::quorum::{QuorumDescription, VoterState};
+use crate::quorum::{QuorumDescription, ReplicaProgress};
+use crate::security::acl::{Operation, Resource};
 
 impl Refuse for DescribeQuorumRequest {
     type Response = DescribeQuorumResponse;
@@ -40,23 +43,46 @@ impl Refuse for DescribeQuorumRequest {
     }
 }
 
-/// Describes the voters of the metadata quorum and their log end offsets.
-pub(super) async fn describe_quorum(
+/// Forwards the request. A single node without an advertised host reports the address that the
+/// client connected to, which only the broker knows.
+pub(super) async fn forward_describe_quorum(
     ctx: RequestContext,
     request: Arc<DescribeQuorumRequest>,
 ) -> Result<Reply<DescribeQuorumResponse>, Refusal> {
-    let quorum = ctx.broker.quorum.upgrade();
-    let quorum = quorum.ok_or(ErrorCode::BrokerNotAvailable)?;
+    let mut response = ctx.forward(&*request, ctx.version).await?;
+    if let [node] = &mut response.nodes[..] {
+        for listener in &mut node.listeners {
+            listener.host = ctx
+                .client_visible_host(NodeId(node.node_id.0), &listener.name, &listener.host)
+                .into();
+        }
+    }
+    Ok(response.into())
+}
+
+/// Describes the voters of the metadata quorum and their log end offsets.
+pub(super) async fn describe_quorum(
+    ctx: ControllerContext,
+    request: Arc<DescribeQuorumRequest>,
+) -> Result<Reply<DescribeQuorumResponse>, Refusal> {
+    ctx.authorize(Operation::Describe, Resource::Cluster)?;
     // If a request names any partition besides `__cluster_metadata-0`, all of them fail.
     let known = request.topics.iter().all(is_metadata_log);
-    let description = quorum.describe();
+    let quorum = ctx.node.quorum.clone();
+    let description = tasks::spawn_blocking(move || quorum.describe()).await;
+    let description = description.map_err(|_| ErrorCode::UnknownServerError)?;
+    if description.is_none() && matches!(ctx.origin, Origin::Forwarded { .. }) {
+        return Err(ctx.not_controller());
+    }
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| {
             let index = partition.partition_index;
-            if known {
-                described_partition(ctx.version, index, &description)
-            } else {
-                unknown_partition(ctx.version, index)
+            match &description {
+                _ if !known => {
+                    refused_partition(ctx.version, index, ErrorCode::UnknownTopicOrPartition)
+                }
+                Some(description) => described_partition(ctx.version, index, description),
+                None => refused_partition(ctx.version, index, ErrorCode::NotLeaderOrFollower),
             }
         });
         TopicData::default()
@@ -66,9 +92,14 @@ pub(super) async fn describe_quorum(
     let mut response = DescribeQuorumResponse::default().with_topics(topics.collect());
     if ctx.version >= 2 {
         response.error_message = Some(StrBytes::new());
-        if known && !request.topics.is_empty() {
+        if known
+            && !request.topics.is_empty()
+            && let Some(description) = &description
+        {
             let voters = description.voters.iter();
-            response.nodes = voters.map(|voter| voter_node(&ctx, voter.id)).collect();
+            response.nodes = voters
+                .map(|voter| voter_node(&ctx, description, voter.id))
+                .collect();
         }
     }
     Ok(response.into())
@@ -82,12 +113,19 @@ fn is_metadata_log(topic: &RequestedTopic) -> bool {
 fn described_partition(version: i16, index: i32, quorum: &QuorumDescription) -> PartitionData {
     let leader = quorum.leadership.leader;
     let voters = quorum.voters.iter();
-    let voters = voters.map(|voter| voter_state(version, voter));
+    let voters = voters.map(|voter| replica_state(version, voter));
     let mut partition = PartitionData::default()
         .with_partition_index(index)
         .with_leader_id(BrokerId(leader.map_or(-1, |id| id.0)))
         .with_leader_epoch(quorum.leadership.epoch.0)
         .with_high_watermark(quorum.high_watermark)
+        .with_observers(
+            quorum
+                .observers
+                .iter()
+                .map(|it| replica_state(version, it))
+                .collect(),
+        )
         .with_current_voters(voters.collect());
     if version >= 2 {
         partition.error_message = Some(StrBytes::new());
@@ -95,8 +133,7 @@ fn described_partition(version: i16, index: i32, quorum: &QuorumDescription) -> 
     partition
 }
 
-fn unknown_partition(version: i16, index: i32) -> PartitionData {
-    let code = ErrorCode::UnknownTopicOrPartition;
+fn refused_partition(version: i16, index: i32, code: ErrorCode) -> PartitionData {
     let partition = PartitionData::default()
         .with_partition_index(index)
         .with_error_code(code.code());
@@ -107,7 +144,7 @@ fn unknown_partition(version: i16, index: i32) -> PartitionData {
     }
 }
 
-fn voter_state(version: i16, voter: &VoterState) -> ReplicaState {
+fn replica_state(version: i16, voter: &ReplicaProgress) -> ReplicaState {
     let mut state = ReplicaState::default()
         .with_replica_id(BrokerId(voter.id.0))
         .with_log_end_offset(voter.log_end_offset);
@@ -121,7 +158,26 @@ fn voter_state(version: i16, voter: &VoterState) -> ReplicaState {
     state
 }
 
-fn voter_node(ctx: &RequestContext, id: NodeId) -> Node {
+fn voter_node(ctx: &ControllerContext, quorum: &QuorumDescription, id: NodeId) -> Node {
+    let node = Node::default().with_node_id(BrokerId(id.0));
+    let address = quorum.addresses.iter().find(|(voter, _)| *voter == id);
+    let name = ctx
+        .node
+        .options
+        .startup_config()
+        .endpoints
+        .controller_names
+        .first();
+    // Several voters are listed as they reach each other, also those that have never registered.
+    if quorum.voters.len() > 1
+        && let Some(((_, address), name)) = address.zip(name)
+    {
+        let listener = Listener::default()
+            .with_name(to_str_bytes(name))
+            .with_host(to_str_bytes(&address.host))
+            .with_port(address.port);
+        return node.with_listeners(vec![listener]);
+    }
     let registered = ctx.image().controllers.registration(id);
     let endpoints = registered.iter().flat_map(|it| &it.endpoints);
     let listeners = endpoints.map(|endpoint| {
@@ -131,16 +187,15 @@ fn voter_node(ctx: &RequestContext, id: NodeId) -> Node {
             .with_host(StrBytes::from_string(host))
             .with_port(endpoint.port)
     });
-    Node::default()
-        .with_node_id(BrokerId(id.0))
-        .with_listeners(listeners.collect())
+    node.with_listeners(listeners.collect())
 }
 
 /// Changes the finalized levels of features. If one change is invalid, none is applied.
 pub(super) async fn update_features(
-    ctx: RequestContext,
+    ctx: ControllerContext,
     request: Arc<UpdateFeaturesRequest>,
 ) -> Result<Reply<UpdateFeaturesResponse>, Refusal> {
+    ctx.authorize_on_cluster(Operation::Alter)?;
     let updates = request.feature_updates.iter();
     let updates = updates.map(|update| to_feature_update(ctx.version, update));
     let controller_request = UpdateFeatures {
@@ -175,9 +230,10 @@ fn to_feature_update(version: i16, requested: &FeatureUpdateKey) -> FeatureUpdat
 }
 
 pub(super) async fn unregister_broker(
-    ctx: RequestContext,
+    ctx: ControllerContext,
     request: Arc<UnregisterBrokerRequest>,
 ) -> Result<Reply<UnregisterBrokerResponse>, Refusal> {
+    ctx.authorize_on_cluster(Operation::Alter)?;
     let broker_id = NodeId(request.broker_id.0);
     let controller_request = UnregisterBroker { broker_id };
     ctx.send_to_controller(controller_request).await?;

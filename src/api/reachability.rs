@@ -2,15 +2,16 @@
 //! log for clients that cannot connect to the address that they get.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tracing::{info, warn};
 
-use super::context::{NodeAddress, RequestContext};
 use crate::os::clock;
 use crate::os::container::{self, Origin};
+use crate::os::tasks::Tasks;
 use crate::security::session::Session;
 
 /// How long a client may take to use the address that it got.
@@ -64,14 +65,18 @@ impl ReachabilityHints {
 }
 
 /// Notes that a client gets the address of this node, and logs a hint if it cannot reach it.
-pub(super) fn address_sent(ctx: &RequestContext, address: &NodeAddress) {
-    let hints = &ctx.broker.reachability;
-    let (peer, local) = (ctx.session.peer.ip(), ctx.session.local.ip());
+pub(super) fn address_sent(
+    hints: &Arc<ReachabilityHints>,
+    session: &Session,
+    host: &str,
+    port: u16,
+    tasks: &Tasks,
+) {
+    let (peer, local) = (session.peer.ip(), session.local.ip());
     if peer.to_canonical().is_loopback() || peer == local {
         return;
     }
-    let (host, port) = (address.host.clone(), address.port);
-    let names_client = is_loopback(&host) && hints.loopback.load(Ordering::Relaxed) != DONE;
+    let names_client = is_loopback(host) && hints.loopback.load(Ordering::Relaxed) != DONE;
     let waits = hints.published_port.load(Ordering::Relaxed) == UNKNOWN;
     if !names_client && !waits {
         return;
@@ -89,13 +94,13 @@ pub(super) fn address_sent(ctx: &RequestContext, address: &NodeAddress) {
         Origin::PublishedPort if waits => {
             *hints.awaited.lock() = Some(peer);
             hints.published_port.store(WAITING, Ordering::Relaxed);
-            let broker = ctx.broker.clone();
-            ctx.broker.shutdown.spawn("reachability hint", async move {
+            let (hints, host, group) = (hints.clone(), host.to_owned(), tasks.clone());
+            tasks.spawn("reachability hint", async move {
                 tokio::select! {
                     () = clock::sleep(FIRST_USE_MAX) => {}
-                    () = broker.shutdown.stopped() => return,
+                    () = group.stopped() => return,
                 }
-                if broker.reachability.published_port.swap(DONE, Ordering::Relaxed) == WAITING {
+                if hints.published_port.swap(DONE, Ordering::Relaxed) == WAITING {
                     info!(
                         "a client outside of the container got the address {host}:{port} and has not \
                          used it: if it cannot connect, publish the port with the same number or set \

@@ -17,20 +17,41 @@ use kafka_protocol::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
 
-use super::context::RequestContext;
-use super::controller::check_timeout;
+use super::controller::{ControllerContext, check_timeout};
 use super::serve::{Refuse, Reply};
 use super::text::{specific_error_message, topic_name};
 use crate::base::NodeId;
 use crate::controller::requests::{AlterReassignments, Reassignment};
 use crate::metadata::image::topics::{Partition, Topic};
 use crate::protocol::error::Refusal;
+use crate::security::acl::Operation;
+
+impl Refuse for ListPartitionReassignmentsRequest {
+    type Response = ListPartitionReassignmentsResponse;
+
+    /// Returns the requested partitions without replicas, as Kafka does.
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> ListPartitionReassignmentsResponse {
+        let topics = self.topics.iter().flatten().map(|topic| {
+            let partitions = topic.partition_indexes.iter();
+            let partitions = partitions
+                .map(|index| OngoingPartitionReassignment::default().with_partition_index(*index));
+            OngoingTopicReassignment::default()
+                .with_name(topic.name.clone())
+                .with_partitions(partitions.collect())
+        });
+        ListPartitionReassignmentsResponse::default()
+            .with_error_code(refusal.code.code())
+            .with_error_message(specific_error_message(refusal))
+            .with_topics(topics.collect())
+    }
+}
 
 /// Lists the partitions that are being reassigned.
 pub(super) async fn list(
-    ctx: RequestContext,
+    ctx: ControllerContext,
     request: Arc<ListPartitionReassignmentsRequest>,
 ) -> Result<Reply<ListPartitionReassignmentsResponse>, Refusal> {
+    ctx.authorize_on_cluster(Operation::Describe)?;
     let known = &ctx.image().topics;
     let topics = match &request.topics {
         None => {
@@ -100,9 +121,10 @@ impl Refuse for AlterPartitionReassignmentsRequest {
 
 /// Starts, replaces or cancels the reassignment of partitions.
 pub(super) async fn alter(
-    ctx: RequestContext,
+    ctx: ControllerContext,
     request: Arc<AlterPartitionReassignmentsRequest>,
 ) -> Result<Reply<AlterPartitionReassignmentsResponse>, Refusal> {
+    ctx.authorize_on_cluster(Operation::Alter)?;
     if request.topics.is_empty() {
         // As in Kafka, an empty request succeeds even with an invalid timeout.
         return Ok(AlterPartitionReassignmentsResponse::default().into());

@@ -1,9 +1,11 @@
 //! The refusals of requests whose response has one error code, and perhaps a message, for all.
 
 use kafka_protocol::messages::{
-    ApiVersionsRequest, ConsumerGroupHeartbeatRequest, DescribeAclsRequest, DescribeClusterRequest,
-    DescribeUserScramCredentialsRequest, HeartbeatRequest, LeaveGroupRequest,
-    ListConfigResourcesRequest, ListGroupsRequest, ListPartitionReassignmentsRequest,
+    AddOffsetsToTxnRequest, AllocateProducerIdsRequest, AlterPartitionRequest, ApiVersionsRequest,
+    AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest,
+    ConsumerGroupHeartbeatRequest, ControllerRegistrationRequest, DescribeAclsRequest,
+    DescribeClusterRequest, EndTxnRequest, EnvelopeRequest, FetchSnapshotRequest, HeartbeatRequest,
+    LeaveGroupRequest, ListConfigResourcesRequest, ListGroupsRequest, ListTransactionsRequest,
     OffsetDeleteRequest, SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest,
     UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
@@ -28,16 +30,25 @@ macro_rules! refusals {
 }
 
 refusals! {
+    AddOffsetsToTxnRequest;
+    AllocateProducerIdsRequest;
+    AlterPartitionRequest;
     ApiVersionsRequest;
+    AssignReplicasToDirsRequest;
+    BrokerHeartbeatRequest;
+    BrokerRegistrationRequest;
     ConsumerGroupHeartbeatRequest with specific_error_message;
+    ControllerRegistrationRequest with error_message;
     DescribeAclsRequest with error_message;
     DescribeClusterRequest with error_message;
-    DescribeUserScramCredentialsRequest with error_message;
+    EndTxnRequest;
+    EnvelopeRequest;
+    FetchSnapshotRequest;
     HeartbeatRequest;
     LeaveGroupRequest;
     ListConfigResourcesRequest;
     ListGroupsRequest;
-    ListPartitionReassignmentsRequest with error_message;
+    ListTransactionsRequest;
     OffsetDeleteRequest;
     SaslAuthenticateRequest with error_message;
     SaslHandshakeRequest;

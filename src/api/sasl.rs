@@ -9,13 +9,13 @@ use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 
-use super::context::RequestContext;
+use super::context::NodeContext;
 use super::serve::Reply;
 use crate::protocol::error::{ErrorCode, Refusal};
 
 /// Refuses to choose a SASL mechanism, since the listener has none.
 pub(super) async fn handshake(
-    _: RequestContext,
+    _: NodeContext,
     _: Arc<SaslHandshakeRequest>,
 ) -> Result<Reply<SaslHandshakeResponse>, Refusal> {
     Err(ErrorCode::IllegalSaslState.into())
@@ -23,7 +23,7 @@ pub(super) async fn handshake(
 
 /// Refuses to check credentials, since the listener requires none.
 pub(super) async fn authenticate(
-    _: RequestContext,
+    _: NodeContext,
     _: Arc<SaslAuthenticateRequest>,
 ) -> Result<Reply<SaslAuthenticateResponse>, Refusal> {
     let message = "SaslAuthenticate request received after successful authentication";

@@ -13,17 +13,35 @@ use kafka_protocol::messages::{
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
 };
 
-use super::context::RequestContext;
-use super::serve::Reply;
-use super::text::{error_message, to_str_bytes};
+use super::context::NodeContext;
+use super::serve::{Refuse, Reply};
+use super::text::{error_message, specific_error_message, to_str_bytes};
 use crate::metadata::image::security::Scram;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{Operation, Resource};
+
+impl Refuse for DescribeUserScramCredentialsRequest {
+    type Response = DescribeUserScramCredentialsResponse;
+
+    /// Returns the error also for each requested user, but without the name, as Kafka does.
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> DescribeUserScramCredentialsResponse {
+        let refused = DescribeUserScramCredentialsResult::default()
+            .with_error_code(refusal.code.code())
+            .with_error_message(specific_error_message(refusal));
+        let users = self.users.as_ref().map_or(0, Vec::len);
+        DescribeUserScramCredentialsResponse::default()
+            .with_error_code(refusal.code.code())
+            .with_error_message(specific_error_message(refusal))
+            .with_results(vec![refused; users])
+    }
+}
 
 /// Describes the SCRAM credentials of the requested users, or of all users.
 pub(super) async fn describe(
-    ctx: RequestContext,
+    ctx: NodeContext,
     request: Arc<DescribeUserScramCredentialsRequest>,
 ) -> Result<Reply<DescribeUserScramCredentialsResponse>, Refusal> {
+    ctx.authorize(Operation::Describe, Resource::Cluster)?;
     let users = request.users.iter().flatten();
     let users: Vec<&str> = users.map(|user| user.name.as_str()).collect();
     let results = describe_users(&ctx.image().scram, &users);

@@ -1,5 +1,6 @@
 //! Decodes a request, calls its handler and encodes the response, for every API.
 
+use std::ops::Deref;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -8,14 +9,19 @@ use futures_util::future::BoxFuture;
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, StrBytes};
 use tracing::error;
 
-use super::context::RequestContext;
+use super::context::NodeContext;
+use super::throttle::{ThrottledResponse, Throttler};
 use crate::net::{CloseConnection, EncodedReply};
 use crate::protocol::chunk::{Chunk, Chunks};
 use crate::protocol::error::Refusal;
 use crate::protocol::fetch::FetchResponseFrame;
+use crate::protocol::frame::SIZE_LEN;
 use crate::protocol::header;
 use crate::protocol::produce::ProduceResponseFrame;
 use crate::protocol::request;
+
+/// The execution of a request.
+pub(super) type ReplyFuture = BoxFuture<'static, Result<EncodedReply, CloseConnection>>;
 
 /// The result of a request handler.
 pub(super) enum Reply<T> {
@@ -86,21 +92,24 @@ pub(super) struct ReceivedRequest {
     pub(super) allows_pipelining: bool,
 }
 
-/// Decodes a request, calls its handler and encodes the response.
-pub(super) async fn handle_request<R, T, H, F>(
-    context: RequestContext,
+/// Decodes a request, calls its handler and encodes the response. The handler takes the context of
+/// its role, or the part that both roles have.
+pub(super) async fn handle_request<C, D, R, T, H, F>(
+    context: C,
     call: ReceivedRequest,
     handler: H,
 ) -> Result<EncodedReply, CloseConnection>
 where
+    C: Deref<Target = NodeContext> + Into<D>,
     R: Decodable + Refuse<Response = T>,
-    T: EncodeResponse,
-    H: FnOnce(RequestContext, Arc<R>) -> F,
+    T: EncodeResponse + ThrottledResponse,
+    H: FnOnce(D, Arc<R>) -> F,
     F: Future<Output = Result<Reply<T>, Refusal>>,
 {
     let version = context.version;
     let client_id = context.client_id.clone();
     let correlation_id = call.correlation_id;
+    let throttler = Throttler::new(&context);
     let decoded = request::decode::<R>(&call.body, version);
     // The decoded request refers to the parts of the frame that it needs; the rest can be freed.
     drop(call.body);
@@ -111,7 +120,7 @@ where
         ),
         client_id: client_id.clone(),
     })?);
-    let reply = match handler(context, request.clone()).await {
+    let reply = match handler(context.into(), request.clone()).await {
         Ok(reply) => reply,
         Err(refusal) if request.expects_response() => Reply::Now(request.refuse(version, &refusal)),
         Err(refusal) => Reply::CloseConnection(format!(
@@ -120,21 +129,48 @@ where
         )),
     };
     let (response, allows_pipelining) = match reply {
-        Reply::Now(response) => {
+        Reply::Now(mut response) => {
+            if let Some(throttler) = throttler {
+                throttler.request_handled(Some(&mut response));
+            }
             return encode_response::<R, T>(response, correlation_id, version, client_id)
                 .map(EncodedReply::Now);
         }
         Reply::Pending(response) => (response, call.allows_pipelining),
         Reply::PendingInOrder(response) => (response, false),
-        Reply::NoResponse => return Ok(EncodedReply::NoResponse),
+        Reply::NoResponse => {
+            if let Some(throttler) = throttler {
+                throttler.request_handled(None::<&mut T>);
+            }
+            return Ok(EncodedReply::NoResponse);
+        }
         Reply::CloseConnection(cause) => return Err(CloseConnection { cause, client_id }),
     };
     Ok(EncodedReply::Pending {
         response: Box::pin(async move {
-            encode_response::<R, T>(response.await, correlation_id, version, client_id)
+            let mut response = response.await;
+            if let Some(throttler) = throttler {
+                throttler.request_handled(Some(&mut response));
+            }
+            encode_response::<R, T>(response, correlation_id, version, client_id)
         }),
         allows_pipelining,
     })
+}
+
+/// Executes a request that has no connection. Returns the header and the body of its response, or
+/// the reason why there is none.
+pub(super) async fn response_bytes(reply: ReplyFuture) -> Result<Bytes, String> {
+    let chunks = match reply.await {
+        Ok(EncodedReply::Now(chunks)) => Ok(chunks),
+        Ok(EncodedReply::Pending { response, .. }) => response.await,
+        Ok(EncodedReply::NoResponse) => Ok(Vec::new()),
+        Err(close) => Err(close),
+    };
+    match &chunks.map_err(|close| close.cause)?[..] {
+        [Chunk::Bytes(frame)] => Ok(frame.slice(SIZE_LEN..)),
+        _ => Err("the request needs a connection".to_owned()),
+    }
 }
 
 fn encode_response<R, T: EncodeResponse>(

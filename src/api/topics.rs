@@ -6,7 +6,7 @@
 //! - DeleteTopics: v3 TOPIC_DELETION_DISABLED · v5 error messages · v6 topic ids (KIP-516). The
 //!   response is sent once the topic's name can be used again; its files are deleted later.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
 use std::sync::Arc;
 
@@ -24,8 +24,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::context::RequestContext;
-use super::controller::check_timeout;
+use super::controller::{ControllerContext, check_timeout};
 use super::serve::{Refuse, Reply};
 use super::text::{error_message, invalid_request, specific_error_message, topic_name};
 use crate::base::{NodeId, TopicId};
@@ -36,6 +35,7 @@ use crate::controller::requests::{
 };
 use crate::metadata::names;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{Operation, Resource};
 
 fn carries_created_topic(version: i16) -> bool {
     version >= 5
@@ -62,25 +62,38 @@ impl Refuse for CreateTopicsRequest {
 }
 
 pub(super) async fn create(
-    ctx: RequestContext,
+    ctx: ControllerContext,
     request: Arc<CreateTopicsRequest>,
 ) -> Result<Reply<CreateTopicsResponse>, Refusal> {
+    let may_create_all = ctx.may(Operation::Create, Resource::Cluster);
+    let may_create =
+        |name: &&str| may_create_all || ctx.may(Operation::Create, Resource::Topic(name));
     let names = request.topics.iter().map(|topic| topic.name.as_str());
+    let valid = occurring_once(names).filter(|name| *name != names::CLUSTER_METADATA_TOPIC);
+    let (allowed, refused): (HashSet<&str>, HashSet<&str>) = valid.partition(may_create);
     // If all topics are invalid, their own errors take precedence over a timeout.
-    if occurring_once(names).any(|name| name != names::CLUSTER_METADATA_TOPIC) {
+    if !allowed.is_empty() {
         check_timeout(request.timeout_ms)?;
     }
+    let topics = request.topics.iter();
+    let topics = topics.filter(|topic| !refused.contains(topic.name.as_str()));
     let controller_request = CreateTopics {
-        topics: request.topics.iter().map(new_topic).collect(),
+        topics: topics.map(new_topic).collect(),
         validate_only: request.validate_only,
     };
-    let results = ctx.send_to_controller(controller_request).await?;
+    let results = match controller_request.topics.is_empty() {
+        true => Vec::new(),
+        false => ctx.send_to_controller(controller_request).await?,
+    };
     let topics = results.into_iter().map(|(name, result)| match result {
         Ok(created) => created_topic_result(&ctx, &name, &created),
         Err(refusal) => refused_topic_result(&name, &refusal),
     });
+    let refusal = Refusal::new(ErrorCode::TopicAuthorizationFailed, "Authorization failed.");
+    let refused = refused.into_iter();
+    let refused = refused.map(|name| refused_topic_result(name, &refusal));
     Ok(CreateTopicsResponse::default()
-        .with_topics(topics.collect())
+        .with_topics(topics.chain(refused).collect())
         .into())
 }
 
@@ -113,7 +126,7 @@ fn new_topic(topic: &CreatableTopic) -> NewTopic {
 }
 
 fn created_topic_result(
-    ctx: &RequestContext,
+    ctx: &ControllerContext,
     name: &str,
     created: &CreatedTopic,
 ) -> CreatableTopicResult {
@@ -123,8 +136,11 @@ fn created_topic_result(
     if carries_topic_id(ctx.version) {
         result.topic_id = created.topic_id.0.into();
     }
-    if carries_created_topic(ctx.version) {
-        let options = ctx.broker.options.current();
+    if !carries_created_topic(ctx.version) {
+        return result;
+    }
+    if ctx.may(Operation::DescribeConfigs, Resource::Topic(name)) {
+        let options = ctx.node.options.current();
         let entries = describe::describe_created_topic(&created.configs, &options.layers);
         let configs = entries.into_iter().map(|entry| {
             CreatableTopicConfigs::default()
@@ -137,6 +153,8 @@ fn created_topic_result(
         result.num_partitions = created.num_partitions;
         result.replication_factor = created.replication_factor;
         result.configs = Some(configs.collect());
+    } else {
+        result.topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
     }
     result
 }
@@ -146,83 +164,6 @@ fn refused_topic_result(name: &str, refusal: &Refusal) -> CreatableTopicResult {
         .with_name(topic_name(name))
         .with_error_code(refusal.code.code())
         .with_error_message(error_message(refusal))
-}
-
-/// Creates missing topics with default options. Errors are only logged, since the client retries.
-pub(super) async fn auto_create_topics(ctx: &RequestContext, names: &[&str]) {
-    if names.is_empty() {
-        return;
-    }
-    let options = ctx.broker.options.current();
-    let alive = ctx.image().alive_brokers().count();
-    let topics = names.iter();
-    let topics = topics.map(|name| auto_created_topic(&options.config, alive, name));
-    let controller_request = CreateTopics {
-        topics: topics.collect(),
-        validate_only: false,
-    };
-    let results = ctx.send_to_controller(controller_request).await;
-    for (name, result) in results.into_iter().flatten() {
-        if let Err(refusal) = result
-            && refusal.code != ErrorCode::TopicAlreadyExists
-        {
-            tracing::info!(topic = name, %refusal, "cannot create a topic automatically");
-        }
-    }
-}
-
-/// Returns the partitions, replicas and options of an automatically created topic
-/// (DefaultAutoTopicCreationManager). If the replication factor of an internal topic is not
-/// configured, Kafka's default is reduced to the number of alive brokers.
-fn auto_created_topic(
-    config: &crate::config::BrokerConfig,
-    alive_brokers: usize,
-    name: &str,
-) -> NewTopic {
-    let replicas = |option: &str, factor: i16| {
-        let most = i16::try_from(alive_brokers).unwrap_or(i16::MAX).max(1);
-        match config.given.contains_key(option) {
-            true => factor,
-            false => factor.min(most),
-        }
-    };
-    let (num_partitions, replication_factor, configs) = match name {
-        names::GROUP_METADATA_TOPIC => {
-            let factor = config.offsets_topic_replication_factor;
-            let segment_bytes = config.offsets_topic_segment_bytes.to_string();
-            let configs = vec![
-                ("cleanup.policy", "compact".to_owned()),
-                ("compression.type", "producer".to_owned()),
-                ("segment.bytes", segment_bytes),
-            ];
-            let factor = replicas("offsets.topic.replication.factor", factor);
-            (config.offsets_topic_num_partitions, factor, configs)
-        }
-        names::TRANSACTION_STATE_TOPIC => {
-            let factor = config.transaction_state_log_replication_factor;
-            let min_isr = config.transaction_state_log_min_isr.to_string();
-            let segment_bytes = config.transaction_state_log_segment_bytes.to_string();
-            let configs = vec![
-                ("cleanup.policy", "compact".to_owned()),
-                ("compression.type", "uncompressed".to_owned()),
-                ("unclean.leader.election.enable", "false".to_owned()),
-                ("min.insync.replicas", min_isr),
-                ("segment.bytes", segment_bytes),
-            ];
-            let factor = replicas("transaction.state.log.replication.factor", factor);
-            (config.transaction_state_log_num_partitions, factor, configs)
-        }
-        _ => (-1, -1, Vec::new()),
-    };
-    let configs = configs.into_iter();
-    let configs = configs.map(|(name, value)| (name.to_owned(), Some(value)));
-    NewTopic {
-        name: name.to_owned(),
-        num_partitions,
-        replication_factor,
-        assignments: Vec::new(),
-        configs: configs.collect(),
-    }
 }
 
 impl Refuse for DeleteTopicsRequest {
@@ -238,10 +179,10 @@ impl Refuse for DeleteTopicsRequest {
 }
 
 pub(super) async fn delete(
-    ctx: RequestContext,
+    ctx: ControllerContext,
     request: Arc<DeleteTopicsRequest>,
 ) -> Result<Reply<DeleteTopicsResponse>, Refusal> {
-    if !ctx.broker.options.current().config.delete_topic_enable {
+    if !ctx.node.options.current().config.delete_topic_enable {
         return Err(match ctx.version {
             ..3 => ErrorCode::InvalidRequest.into(),
             _ => ErrorCode::TopicDeletionDisabled.into(),
@@ -253,12 +194,61 @@ pub(super) async fn delete(
     if occurring_once(named).any(|(name, id)| name.is_some() != id.is_some()) {
         check_timeout(request.timeout_ms)?;
     }
-    let results = ctx.send_to_controller(DeleteTopics { topics }).await?;
-    let results = results.into_iter();
+    let (topics, refused) = authorize_deletions(&ctx, topics);
+    let results = match topics.is_empty() {
+        true => Vec::new(),
+        false => ctx.send_to_controller(DeleteTopics { topics }).await?,
+    };
+    let results = results.into_iter().chain(refused);
     let results = results.map(|result| deletion_result(ctx.version, result));
     Ok(DeleteTopicsResponse::default()
         .with_responses(results.collect())
         .into())
+}
+
+/// Separates the topics that the client may not delete from all others, which the controller
+/// deletes or refuses.
+fn authorize_deletions(
+    ctx: &ControllerContext,
+    topics: Vec<TopicNameOrId>,
+) -> (Vec<TopicNameOrId>, Vec<DeleteTopicResult>) {
+    if ctx.may(Operation::Delete, Resource::Cluster) {
+        return (topics, Vec::new());
+    }
+    let once: HashSet<TopicNameOrId> = occurring_once(topics.iter().cloned()).collect();
+    let (mut allowed, mut refused) = (Vec::new(), Vec::new());
+    for topic in topics {
+        match refused_deletion(ctx, &topic).filter(|_| once.contains(&topic)) {
+            Some(topic) => refused.push(DeleteTopicResult {
+                topic,
+                result: Err(ErrorCode::TopicAuthorizationFailed.into()),
+            }),
+            None => allowed.push(topic),
+        }
+    }
+    (allowed, refused)
+}
+
+/// Returns what the client may know of a topic that it may not delete; `None` if it may delete the
+/// topic, or may know that there is none.
+fn refused_deletion(ctx: &ControllerContext, topic: &TopicNameOrId) -> Option<TopicNameOrId> {
+    let topics = &ctx.image().topics;
+    let name = match (&topic.name, topic.topic_id) {
+        (Some(name), None) => name.as_str(),
+        (None, Some(id)) => &topics.topic_by_id(id)?.name,
+        (Some(_), Some(_)) | (None, None) => return None,
+    };
+    let visible = ctx.visible(Resource::Topic(name));
+    if ctx.may(Operation::Delete, Resource::Topic(name))
+        || visible && topics.topic_by_name(name).is_none()
+    {
+        return None;
+    }
+    let is_named = topic.name.is_some() || visible;
+    Some(TopicNameOrId {
+        name: is_named.then(|| name.to_owned()),
+        topic_id: topic.topic_id,
+    })
 }
 
 fn topic_refs(request: &DeleteTopicsRequest, version: i16) -> Vec<TopicNameOrId> {
@@ -311,23 +301,25 @@ impl Refuse for CreatePartitionsRequest {
 }
 
 pub(super) async fn create_partitions(
-    ctx: RequestContext,
+    ctx: ControllerContext,
     request: Arc<CreatePartitionsRequest>,
 ) -> Result<Reply<CreatePartitionsResponse>, Refusal> {
     let mut times: HashMap<&str, usize> = HashMap::new();
     for topic in &request.topics {
         *times.entry(topic.name.as_str()).or_default() += 1;
     }
-    if times.values().any(|times| *times == 1) {
-        check_timeout(request.timeout_ms)?;
-    }
     let topics = request.topics.iter();
     let once = topics.filter(|topic| times[topic.name.as_str()] == 1);
+    let (allowed, refused): (Vec<_>, Vec<_>) =
+        once.partition(|topic| ctx.may(Operation::Alter, Resource::Topic(&topic.name)));
+    if !allowed.is_empty() {
+        check_timeout(request.timeout_ms)?;
+    }
     let node_ids = |it: &CreatePartitionsAssignment| {
         let ids = it.broker_ids.iter();
         ids.map(|id| NodeId(id.0)).collect()
     };
-    let topics = once.map(|topic| {
+    let topics = allowed.into_iter().map(|topic| {
         let assignments = topic.assignments.as_ref();
         NewPartitions {
             name: topic.name.to_string(),
@@ -339,7 +331,13 @@ pub(super) async fn create_partitions(
         topics: topics.collect(),
         validate_only: request.validate_only,
     };
-    let mut results = ctx.send_to_controller(controller_request).await?;
+    let mut results = match controller_request.topics.is_empty() {
+        true => Vec::new(),
+        false => ctx.send_to_controller(controller_request).await?,
+    };
+    let denied = || Err(ErrorCode::TopicAuthorizationFailed.into());
+    let refused = refused.into_iter();
+    results.extend(refused.map(|topic| (topic.name.to_string(), denied())));
     let duplicate = || Err(invalid_request("Duplicate topic name."));
     let twice = times.iter().filter(|(_, times)| **times > 1);
     results.extend(twice.map(|(name, _)| ((*name).to_owned(), duplicate())));

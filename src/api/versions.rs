@@ -13,8 +13,9 @@ use kafka_protocol::messages::api_versions_response::{
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::context::RequestContext;
+use super::context::NodeContext;
 use super::serve::Reply;
+use super::text::to_str_bytes;
 use super::{API_VERSIONS_KEY, APIS, Api, find_api};
 use crate::controller;
 use crate::metadata::image::features::KRAFT_VERSION;
@@ -27,14 +28,14 @@ const FIRST_VERSION_WITH_LEVEL_ZERO: i16 = 4;
 
 /// Returns the APIs and features that this broker supports.
 pub(super) async fn api_versions(
-    ctx: RequestContext,
+    ctx: NodeContext,
     request: Arc<ApiVersionsRequest>,
 ) -> Result<Reply<ApiVersionsResponse>, Refusal> {
     if ctx.version >= FIRST_VERSION_WITH_SOFTWARE_NAME && !has_valid_software_name(&request) {
         return Err(ErrorCode::InvalidRequest.into());
     }
     let served = APIS.iter();
-    let served = served.filter(|api| api.scope.includes(ctx.session.kind));
+    let served = served.filter(|api| api.is_listed_on(ctx.session.kind));
     let response = ApiVersionsResponse::default()
         .with_api_keys(served.map(to_api_version).collect())
         .with_supported_features(supported_features(ctx.version))
@@ -85,17 +86,14 @@ fn supported_features(version: i16) -> Vec<SupportedFeatureKey> {
     features.collect()
 }
 
-fn finalized_features(ctx: &RequestContext) -> Vec<FinalizedFeatureKey> {
+fn finalized_features(ctx: &NodeContext) -> Vec<FinalizedFeatureKey> {
     // As in Kafka, a feature at level 0 is not listed (KRaftMetadataCache.features).
-    let quorum = ctx.broker.quorum.upgrade();
-    let kraft_version = quorum
-        .map(|quorum| quorum.kraft_version())
-        .filter(|level| *level > 0);
+    let kraft_version = Some(ctx.node.quorum.kraft_version()).filter(|level| *level > 0);
     let levels = ctx.image().features.enabled_levels();
     let levels = levels.chain(kraft_version.map(|level| (KRAFT_VERSION, level)));
     let levels = levels.map(|(name, level)| {
         FinalizedFeatureKey::default()
-            .with_name(StrBytes::from_string(name.to_owned()))
+            .with_name(to_str_bytes(name))
             .with_max_version_level(level)
             .with_min_version_level(level)
     });

@@ -13,7 +13,11 @@ pub(crate) mod varint;
 use std::collections::HashMap;
 
 /// A hash map with a seeded hash that is several times faster than SipHash.
+#[cfg(not(test))]
 pub(crate) type FastMap<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
+/// foldhash takes its seed from memory addresses, so simulations could not be repeated with it.
+#[cfg(test)]
+pub(crate) type FastMap<K, V> = HashMap<K, V>;
 
 pub(crate) use ids::{
     DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, ProducerId, TopicId, TopicPartition, Uuid,

@@ -42,6 +42,11 @@ impl<K: Clone + Eq + Hash + Ord> Timers<K> {
         self.by_key.contains_key(key)
     }
 
+    /// Whether `key` has a deadline that is not after `now`.
+    pub(crate) fn is_due(&self, key: &K, now: Instant) -> bool {
+        self.by_key.get(key).is_some_and(|at| *at <= now)
+    }
+
     /// The earliest deadline of all keys.
     pub(crate) fn next(&self) -> Option<Instant> {
         self.by_time.first().map(|(at, _)| *at)
@@ -75,6 +80,7 @@ mod tests {
         timers.set("a", at(1));
         timers.set("b", at(2));
         timers.set("a", at(3));
+        assert!(timers.is_due(&"b", at(2)) && !timers.is_due(&"a", at(2)));
         assert_eq!(timers.next(), Some(at(2)));
         assert_eq!(timers.pop_due(at(1)), None);
         assert_eq!(timers.pop_due(at(3)), Some("b"));

@@ -1,6 +1,7 @@
 //! `barnabas health`: whether the node on this machine accepts records, for health checks.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
@@ -8,9 +9,10 @@ use kafka_protocol::messages::{BrokerId, DescribeLogDirsRequest, MetadataRequest
 
 use super::{StartArgs, settings};
 use crate::client::{ClientError, Connection};
-use crate::config::BrokerConfig;
 use crate::config::listeners::SecurityProtocol;
+use crate::config::{BrokerConfig, Endpoint};
 use crate::protocol::error::ErrorCode;
+use crate::security::tls::{self, TlsError};
 
 /// The limit for connecting and for each request.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -30,8 +32,10 @@ pub(super) struct HealthArgs {
 pub(super) enum Unhealthy {
     #[error("{0}")]
     Config(String),
-    #[error("no listener of the node has the security protocol PLAINTEXT")]
-    NoPlaintextListener,
+    #[error("no listener of the node has the security protocol PLAINTEXT or SSL")]
+    NoUsableListener,
+    #[error("cannot connect to the listener {listener} with TLS: {source}")]
+    Tls { listener: String, source: TlsError },
     #[error(transparent)]
     NoResponse(#[from] ClientError),
     #[error("broker {0} is fenced")]
@@ -42,15 +46,25 @@ pub(super) enum Unhealthy {
     FullDirectory(String),
 }
 
-/// Succeeds if the broker is in service and all its log directories are writable.
+/// Succeeds if the broker is in service and all its log directories are writable. A node without a
+/// broker only has to respond, so that controllers can be started one after the other.
 pub(super) async fn check(args: &HealthArgs) -> Result<(), Unhealthy> {
     let config = match &args.config {
         Some(file) => settings::load_file(file),
         None => settings::load_config(&StartArgs::default()),
     };
     let config = config.map_err(Unhealthy::Config)?;
-    let (host, port) = plaintext_address(&config).ok_or(Unhealthy::NoPlaintextListener)?;
-    let mut broker = Connection::open((&host, port), "barnabas-health", TIMEOUT).await?;
+    let endpoint = usable_endpoint(&config).ok_or(Unhealthy::NoUsableListener)?;
+    let tls = tls_config(&config, &endpoint.listener)?;
+    let host = match endpoint.is_wildcard() {
+        true => "localhost",
+        false => &endpoint.host,
+    };
+    let address = (host, endpoint.port);
+    let mut broker = Connection::open(address, tls.as_ref(), "barnabas-health", TIMEOUT).await?;
+    if !config.roles.broker {
+        return Ok(());
+    }
 
     // Metadata lists the brokers in service only.
     let request = MetadataRequest::default().with_topics(Some(Vec::new()));
@@ -74,15 +88,33 @@ pub(super) async fn check(args: &HealthArgs) -> Result<(), Unhealthy> {
     Ok(())
 }
 
-/// The address of the first listener that needs no encryption or authentication.
-fn plaintext_address(config: &BrokerConfig) -> Option<(String, u16)> {
+/// A listener that needs no password; one without encryption is preferred.
+fn usable_endpoint(config: &BrokerConfig) -> Option<&Endpoint> {
     let endpoints = &config.endpoints;
-    let plain = endpoints.listeners.iter().find(|endpoint| {
-        endpoints.protocol(&endpoint.listener) == Some(SecurityProtocol::Plaintext)
-    })?;
-    let host = match plain.is_wildcard() {
-        true => "localhost",
-        false => &plain.host,
+    let own = if config.roles.broker {
+        &endpoints.listeners
+    } else {
+        &endpoints.controllers
     };
-    Some((host.to_owned(), plain.port))
+    let with_protocol = |protocol| {
+        let mut listeners = own.iter();
+        listeners.find(|endpoint| endpoints.protocol(&endpoint.listener) == Some(protocol))
+    };
+    with_protocol(SecurityProtocol::Plaintext).or_else(|| with_protocol(SecurityProtocol::Ssl))
+}
+
+/// The settings for a listener with TLS; `None` for one without.
+fn tls_config(
+    config: &BrokerConfig,
+    listener: &str,
+) -> Result<Option<Arc<rustls::ClientConfig>>, Unhealthy> {
+    if config.endpoints.protocol(listener) != Some(SecurityProtocol::Ssl) {
+        return Ok(None);
+    }
+    let loaded = tls::local_client_config(config, listener);
+    let failed = |source| Unhealthy::Tls {
+        listener: listener.to_owned(),
+        source,
+    };
+    loaded.map(Some).map_err(failed)
 }

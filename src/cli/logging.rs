@@ -14,8 +14,10 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::os::log_levels;
 
-/// The default log levels. openraft would log every election and append.
-const DEFAULT_FILTER: &str = "info,openraft=error";
+/// The default log levels. openraft would log every election and append, and each failed request
+/// as an error. The quorum logs failures itself.
+const DEFAULT_FILTER: &str =
+    "info,openraft=error,openraft::replication=off,openraft::core::raft_core=off";
 
 /// Starts logging with the levels in `BARNABAS_LOG`, such as `info,barnabas::net=debug`.
 pub(crate) fn initialize() {

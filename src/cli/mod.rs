@@ -101,9 +101,10 @@ pub(crate) fn run() -> ExitCode {
 
 fn run_tool(words: &[String]) -> ExitCode {
     let (name, arguments) = words.split_first().expect("clap passes the name first");
-    if name == "storage" {
+    if name == "storage" || name == "format" {
         logging::initialize_for_tools();
-        return storage::run(arguments);
+        // `format` is short for `storage format`.
+        return storage::run(if name == "format" { words } else { arguments });
     }
     match tools::TOOLS.iter().find(|tool| tool.name == name) {
         Some(tool) => {

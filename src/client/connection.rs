@@ -1,20 +1,22 @@
 //! One connection to one broker, with one request at a time.
 
 use std::collections::HashMap;
+use std::fmt::Debug;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, RequestHeader};
-use kafka_protocol::protocol::{
-    Decodable, Encodable, HeaderVersion, Request, StrBytes, VersionRange,
-};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use bytes::{BufMut, Bytes, BytesMut};
+use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
+use kafka_protocol::protocol::{Request, StrBytes, VersionRange};
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
 
+use super::encoding::{decode_response, encode_request};
 use super::error::ClientError;
-use crate::base::varint;
 use crate::os::net;
 use crate::protocol::frame::SIZE_LEN;
 
@@ -22,17 +24,23 @@ use crate::protocol::frame::SIZE_LEN;
 /// first batch is larger.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
-/// The number of bytes to reserve for the part of a response that has not arrived yet.
-const RESERVED_BYTES: usize = 1 << 20;
+/// The number of bytes to reserve for the part of a response that has not arrived yet. The
+/// responses to a follower fit in by default, so they are never copied to a larger buffer.
+const RESERVED_BYTES: usize = 16 << 20;
 
 /// The versions of ApiVersions to try, the newest first. A broker answers an unknown version with
 /// version 0 (KIP-511).
 const VERSIONS_OF_API_VERSIONS: [i16; 2] = [4, 0];
 
+/// A socket, with or without TLS.
+trait Stream: AsyncRead + AsyncWrite + Debug + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Debug + Send + Unpin> Stream for T {}
+
 /// A connection whose broker has listed its API versions.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    stream: TcpStream,
+    stream: Box<dyn Stream>,
     address: String,
     client_id: StrBytes,
     correlation_id: i32,
@@ -42,17 +50,21 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Connects to `host:port` and asks the broker for its API versions. `timeout` limits the
-    /// connection attempt and each later request.
+    /// Connects to `host:port`, with TLS if its settings are given, and asks the broker for its API
+    /// versions. `timeout_after` limits the connection attempt and each later request.
     pub(crate) async fn open(
         (host, port): (&str, u16),
+        tls: Option<&Arc<ClientConfig>>,
         client_id: &str,
         timeout_after: Duration,
     ) -> Result<Self, ClientError> {
         let address = format!("{host}:{port}");
-        let connected = timeout(timeout_after, net::connect(host, port)).await;
+        let connected = timeout(timeout_after, connect(host, port, tls)).await;
         let stream = match connected {
             Ok(Ok(stream)) => stream,
+            Ok(Err(source)) if is_tls_error(&source) => {
+                return Err(ClientError::TlsFailed { address, source });
+            }
             Ok(Err(source)) => return Err(ClientError::NotConnected { address, source }),
             Err(_) => return Err(ClientError::TimedOut { address }),
         };
@@ -103,7 +115,15 @@ impl Connection {
         let version = self
             .version_of::<R>()
             .ok_or_else(|| self.unsupported(R::KEY))?;
-        let version = version.min(newest);
+        self.call_in_version(request, version.min(newest)).await
+    }
+
+    /// Like [`Self::call`], in a version that the broker need not have listed.
+    pub(crate) async fn call_in_version<R: Request>(
+        &mut self,
+        request: &R,
+        version: i16,
+    ) -> Result<R::Response, ClientError> {
         self.send(request, version).await?;
         let body = self.receive().await?;
         self.decode::<R>(body, version)
@@ -113,6 +133,17 @@ impl Connection {
     pub(crate) async fn send_only<R: Request>(&mut self, request: &R) -> Result<(), ClientError> {
         let version = self.version_of::<R>().unwrap_or(R::VERSIONS.min);
         self.send(request, version).await
+    }
+
+    /// Waits until the other side closes an idle connection.
+    pub(super) async fn closed(&mut self) {
+        // An error or a byte that no request has asked for ends the connection as well.
+        let _ = self.stream.read(&mut [0]).await;
+    }
+
+    /// Whether the other side has closed an idle connection.
+    pub(crate) fn is_closed(&mut self) -> bool {
+        futures_util::FutureExt::now_or_never(self.closed()).is_some()
     }
 
     async fn negotiate_versions(&mut self) -> Result<(), ClientError> {
@@ -145,23 +176,22 @@ impl Connection {
 
     async fn send<R: Request>(&mut self, request: &R, version: i16) -> Result<(), ClientError> {
         self.correlation_id = self.correlation_id.wrapping_add(1);
-        let header = RequestHeader::default()
-            .with_request_api_key(R::KEY)
-            .with_request_api_version(version)
-            .with_correlation_id(self.correlation_id)
-            .with_client_id(Some(self.client_id.clone()));
         let mut frame = BytesMut::new();
         frame.put_i32(0);
-        let encoded = header
-            .encode(&mut frame, R::header_version(version))
-            .and_then(|()| request.encode(&mut frame, version));
+        let client_id = Some(self.client_id.clone());
+        let encoded = encode_request(request, version, self.correlation_id, client_id, &mut frame);
         // Requests are built for the versions of Kafka 3.0 and later. An older broker may only know
         // versions that lack one of their fields.
         encoded.map_err(|_| self.unsupported(R::KEY))?;
         let size = i32::try_from(frame.len() - SIZE_LEN)
             .map_err(|_| self.disconnected(io::ErrorKind::InvalidInput.into()))?;
         frame[..SIZE_LEN].copy_from_slice(&size.to_be_bytes());
-        let written = timeout(self.timeout, self.stream.write_all(&frame)).await;
+        let write = async {
+            self.stream.write_all(&frame).await?;
+            // A TLS connection may keep the end of the request in memory.
+            self.stream.flush().await
+        };
+        let written = timeout(self.timeout, write).await;
         written
             .map_err(|_| self.timed_out())?
             .map_err(|source| self.disconnected(source))
@@ -169,24 +199,14 @@ impl Connection {
 
     /// Returns the next response with its header.
     async fn receive(&mut self) -> Result<Bytes, ClientError> {
-        let body = timeout(self.timeout, read_frame(&mut self.stream)).await;
+        let body = timeout(self.timeout, read_frame(&mut *self.stream)).await;
         body.map_err(|_| self.timed_out())?
             .map_err(|source| self.disconnected(source))
     }
 
-    fn decode<R: Request>(
-        &self,
-        mut body: Bytes,
-        version: i16,
-    ) -> Result<R::Response, ClientError> {
-        if body.len() < 4 || body.get_i32() != self.correlation_id {
-            return Err(self.malformed("it belongs to another request"));
-        }
-        if R::Response::header_version(version) > 0 {
-            skip_tagged_fields(&mut body)
-                .ok_or_else(|| self.malformed("its header is too short"))?;
-        }
-        R::Response::decode(&mut body, version).map_err(|error| self.malformed(&error.to_string()))
+    fn decode<R: Request>(&self, body: Bytes, version: i16) -> Result<R::Response, ClientError> {
+        decode_response::<R>(body, version, self.correlation_id)
+            .map_err(|error| self.malformed(&error.to_string()))
     }
 
     fn unsupported(&self, api_key: i16) -> ClientError {
@@ -210,14 +230,38 @@ impl Connection {
     }
 
     fn disconnected(&self, source: io::Error) -> ClientError {
-        ClientError::Disconnected {
-            address: self.address.clone(),
-            source,
+        let address = self.address.clone();
+        // With TLS 1.3, a broker rejects the certificate of a client after the handshake.
+        match is_tls_error(&source) {
+            true => ClientError::TlsFailed { address, source },
+            false => ClientError::Disconnected { address, source },
         }
     }
 }
 
-async fn read_frame(stream: &mut TcpStream) -> io::Result<Bytes> {
+async fn connect(
+    host: &str,
+    port: u16,
+    tls: Option<&Arc<ClientConfig>>,
+) -> io::Result<Box<dyn Stream>> {
+    let stream = net::connect(host, port).await?;
+    let Some(config) = tls else {
+        // With a buffer, one read returns both the size and the body of a small response.
+        return Ok(Box::new(BufReader::new(stream)));
+    };
+    let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+    let secured = TlsConnector::from(config.clone()).connect(name, stream);
+    Ok(Box::new(secured.await?))
+}
+
+/// Whether the other side or its certificate is the cause, so that another attempt would fail too.
+fn is_tls_error(error: &io::Error) -> bool {
+    error
+        .get_ref()
+        .is_some_and(|source| source.is::<rustls::Error>())
+}
+
+async fn read_frame(stream: &mut dyn Stream) -> io::Result<Bytes> {
     let size = stream.read_i32().await?;
     let size = usize::try_from(size)
         .ok()
@@ -225,22 +269,9 @@ async fn read_frame(stream: &mut TcpStream) -> io::Result<Bytes> {
     let size = size.ok_or(io::ErrorKind::InvalidData)?;
     let mut frame = BytesMut::with_capacity(size.min(RESERVED_BYTES));
     let mut rest = stream.take(size as u64);
-    while rest.read_buf(&mut frame).await? > 0 {}
+    while frame.len() < size && rest.read_buf(&mut frame).await? > 0 {}
     match frame.len() == size {
         true => Ok(frame.freeze()),
         false => Err(io::ErrorKind::UnexpectedEof.into()),
     }
-}
-
-/// Removes the tagged fields of a response header of version 1. Kafka has defined none so far.
-fn skip_tagged_fields(body: &mut Bytes) -> Option<()> {
-    let mut rest = &body[..];
-    for _ in 0..varint::take_unsigned(&mut rest)? {
-        varint::take_unsigned(&mut rest)?;
-        let size = usize::try_from(varint::take_unsigned(&mut rest)?).ok()?;
-        rest = rest.get(size..)?;
-    }
-    let skipped = body.len() - rest.len();
-    body.advance(skipped);
-    Some(())
 }

@@ -11,6 +11,8 @@ pub(crate) enum ClientError {
     UnknownHost { host: String, source: io::Error },
     #[error("connection to {address} could not be established: {source}")]
     NotConnected { address: String, source: io::Error },
+    #[error("the TLS connection to {address} failed: {source}")]
+    TlsFailed { address: String, source: io::Error },
     #[error("the connection to {address} ended: {source}")]
     Disconnected { address: String, source: io::Error },
     #[error("{address} did not respond in time")]
@@ -21,6 +23,8 @@ pub(crate) enum ClientError {
     Malformed { address: String, reason: String },
     #[error("the cluster has no broker {node_id}")]
     UnknownBroker { node_id: i32 },
+    #[error("the cluster has no active controller")]
+    NoController,
 }
 
 impl ClientError {

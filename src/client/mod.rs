@@ -4,12 +4,18 @@
 //! - `connection`: one connection to one broker. - `cluster`: finds the right broker of a cluster.
 //! - `error`: why a request got no response. - `producer`: writes records to a topic.
 //! - `consumer`: reads records from partitions. - `group_member`: a member of a consumer group.
+//! - `node`: connects to other nodes of this node's cluster. - `controller`: reaches its active
+//!   controller. - `encoding`: requests and responses as bytes. - `pool`: reuses connections.
 
 mod cluster;
 mod connection;
 mod consumer;
+mod controller;
+pub(crate) mod encoding;
 mod error;
 mod group_member;
+mod node;
+mod pool;
 mod producer;
 
 pub(crate) use cluster::{Cluster, ClusterOptions, Target};
@@ -17,6 +23,11 @@ pub(crate) use connection::Connection;
 pub(crate) use consumer::{
     Consumer, ConsumerOptions, EARLIEST, IsolationLevel, LATEST, NextOffset, ReceivedRecord,
 };
+pub(crate) use controller::{
+    ControllerChannel, ControllerLocation, ControllerRoute, LocalController,
+};
 pub(crate) use error::ClientError;
 pub(crate) use group_member::{GroupError, GroupMember, GroupOptions, Subscription};
+pub(crate) use node::{HostAndPort, NodeConnector, TlsSource};
+pub(crate) use pool::ConnectionPool;
 pub(crate) use producer::{FailedBatch, Headers, NewRecord, Producer, ProducerOptions};

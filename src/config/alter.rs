@@ -274,14 +274,14 @@ pub(crate) enum BrokerTarget {
     Cluster,
 }
 
-/// Checks the new options for one broker or for all brokers. `layers` and `current` are the present
-/// options. Every error is INVALID_REQUEST (KAFKA-13609).
+/// Checks the new options for one broker or for all brokers, and returns the options that result.
+/// `layers` and `current` are the present options. Every error is INVALID_REQUEST (KAFKA-13609).
 pub(crate) fn check_broker(
     target: BrokerTarget,
     new_values: &OptionValues,
     layers: &ConfigLayers,
     current: &BrokerConfig,
-) -> Result<(), ConfigError> {
+) -> Result<BrokerConfig, ConfigError> {
     check_broker_names(target, new_values).map_err(ConfigError::into_invalid_request)?;
     let mut next = layers.clone();
     match target {
@@ -292,7 +292,8 @@ pub(crate) fn check_broker(
         .to_config()
         .map_err(ConfigError::into_invalid_request)?;
     check_dynamic_limits(current, &next)
-        .map_err(|error| wrap_dynamic_error(&error).into_invalid_request())
+        .map_err(|error| wrap_dynamic_error(&error).into_invalid_request())?;
+    Ok(next)
 }
 
 fn check_broker_names(target: BrokerTarget, new_values: &OptionValues) -> Result<(), ConfigError> {
@@ -341,7 +342,7 @@ fn check_broker_names(target: BrokerTarget, new_values: &OptionValues) -> Result
 }
 
 /// The form of an error that Kafka returns if a part of the broker cannot apply the change.
-fn wrap_dynamic_error(error: &ConfigError) -> ConfigError {
+pub(crate) fn wrap_dynamic_error(error: &ConfigError) -> ConfigError {
     ConfigError::invalid_config(format!(
         "Invalid value org.apache.kafka.common.config.ConfigException: {error} for configuration \
          Invalid dynamic configuration"

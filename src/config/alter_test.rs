@@ -66,8 +66,10 @@ fn check(kind: &str, before: &OptionValues, after: &OptionValues) -> Result<(), 
     let (layers, config) = (changed_layers(), changed_layers().to_config().unwrap());
     match kind {
         "topic" => alter::check_topic(after, before, &config),
-        "node" => alter::check_broker(BrokerTarget::Node, after, &layers, &config),
-        "cluster" => alter::check_broker(BrokerTarget::Cluster, after, &layers, &config),
+        "node" => alter::check_broker(BrokerTarget::Node, after, &layers, &config).map(|_| ()),
+        "cluster" => {
+            alter::check_broker(BrokerTarget::Cluster, after, &layers, &config).map(|_| ())
+        }
         "group" => alter::check_group(after, &config),
         _ => alter::check_client_metrics(after, &is_plausible_pattern).map(|_| ()),
     }

@@ -167,6 +167,24 @@ impl BrokerConfig {
             .unwrap_or_else(|| i64::from(self.log_roll_jitter_hours) * HOUR_MS)
     }
 
+    /// Whether the cluster has a controller on another node. One bootstrap server of a controller
+    /// may be its own address, as in Kafka's default file.
+    pub(crate) fn names_other_controllers(&self) -> bool {
+        !self.roles.controller
+            || self.voters.iter().any(|voter| voter.id != self.node_id)
+            || (self.voters.is_empty() && self.controller_quorum_bootstrap_servers.len() > 1)
+    }
+
+    /// The hosts and ports in `controller.quorum.bootstrap.servers`.
+    pub(crate) fn bootstrap_controllers(&self) -> impl Iterator<Item = (&str, u16)> {
+        self.controller_quorum_bootstrap_servers
+            .iter()
+            .filter_map(|server| {
+                let (host, port) = split_host_and_port(server)?;
+                Some((host, port.parse().ok()?))
+            })
+    }
+
     /// The log directories.
     pub(crate) fn data_dirs(&self) -> Vec<String> {
         let list = self.log_dirs.as_deref().unwrap_or(&self.log_dir);
@@ -372,9 +390,16 @@ const MECHANISM_OPTIONS: &[&str] = &[
     "sasl.server.max.receive.size",
 ];
 
-/// Whether an option outside of the table belongs to the authorizer or to config providers.
+/// Whether an option outside of the table belongs to the authorizer or to config providers, or comes
+/// from a variable with which the images of Kafka find key stores and passwords.
 fn is_known_outside_table(name: &str) -> bool {
     let whole = [
+        "ssl.keystore.filename",
+        "ssl.keystore.credentials",
+        "ssl.key.credentials",
+        "ssl.truststore.filename",
+        "ssl.truststore.credentials",
+        "cluster.id",
         "super.users",
         "allow.everyone.if.no.acl.found",
         "config.providers",

@@ -137,16 +137,13 @@ pub(crate) enum Flag {
     Inert,
     /// The option concerns the Java virtual machine or names a Java class.
     Java,
-    /// The option concerns connections to other nodes.
-    Single,
+    FollowerReads,
     Quotas,
     Sasl,
     Share,
     Streams,
     Telemetry,
     Tiered,
-    Tls,
-    Transactions,
 }
 
 impl Flag {
@@ -155,15 +152,13 @@ impl Flag {
             Self::Internal => None,
             Self::Inert => Some("the implementation does not need it"),
             Self::Java => Some("there is no Java virtual machine"),
-            Self::Single => Some("this release runs single nodes"),
+            Self::FollowerReads => Some("this release does not direct consumers to followers"),
             Self::Quotas => Some("this release does not enforce quotas"),
             Self::Sasl => Some("this release does not support SASL"),
             Self::Share => Some("this release does not support share groups"),
             Self::Streams => Some("this release does not support streams groups"),
             Self::Telemetry => Some("this release does not collect client metrics"),
             Self::Tiered => Some("this release does not support tiered storage"),
-            Self::Tls => Some("this release does not support TLS"),
-            Self::Transactions => Some("this release does not support transactions"),
         }
     }
 }

@@ -71,7 +71,6 @@ impl SecurityProtocol {
     }
 
     /// Whether connections are encrypted with TLS.
-    #[expect(dead_code, reason = "TLS needs it")]
     pub(crate) fn uses_tls(self) -> bool {
         matches!(self, Self::Ssl | Self::SaslSsl)
     }

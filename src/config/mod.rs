@@ -10,6 +10,7 @@
 //! - [`broker`]: values that follow from several options of a broker
 //! - [`consistency`]: conditions among several options, without which a node does not start
 //! - [`listeners`]: the addresses of listeners and their security protocols
+//! - [`tls`]: the options of TLS, of a listener or a client
 //! - [`options`]: the current options of a running node
 //! - [`describe`]: the options in the responses of DescribeConfigs and CreateTopics
 //! - [`alter`]: the rules of AlterConfigs and IncrementalAlterConfigs
@@ -45,6 +46,7 @@ pub(crate) mod properties;
 pub(crate) mod quota;
 #[cfg(test)]
 mod table_test;
+pub(crate) mod tls;
 pub(crate) mod topic;
 pub(crate) mod value;
 

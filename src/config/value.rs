@@ -409,7 +409,6 @@ pub(crate) struct Password(String);
 
 impl Password {
     /// The secret text.
-    #[cfg_attr(not(test), expect(dead_code, reason = "TLS and SASL need it"))]
     pub(crate) fn reveal(&self) -> &str {
         &self.0
     }

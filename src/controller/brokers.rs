@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::base::{DirectoryId, NodeId};
 use crate::machine::Now;
@@ -90,17 +90,24 @@ impl ControllerState {
         self.check_directories(request)
     }
 
-    /// Whether another live broker process has the same broker id. A broker that runs in the
-    /// process of this controller always replaces its former registration: the earlier process has
-    /// ended.
+    /// Whether another live broker process has the same broker id. The earlier process has ended if
+    /// the new one runs this controller, or holds its addresses and the lock of one of its directories.
     fn is_another_process_alive(&self, now: Now, request: &RegisterBroker) -> bool {
-        let id = request.broker_id;
-        let broker = self.image.brokers.registration(id);
-        id != self.settings.node_id
-            && self.sessions.has_valid_session(id, now.instant)
-            && broker.is_some_and(|broker| {
-                broker.incarnation_id != request.incarnation_id && !broker.in_controlled_shutdown
-            })
+        let Some(earlier) = self.image.brokers.registration(request.broker_id) else {
+            return false;
+        };
+        let is_in_its_place = request
+            .endpoints
+            .iter()
+            .all(|it| earlier.endpoints.contains(it))
+            && request
+                .directories
+                .iter()
+                .any(|it| earlier.directories.contains(it));
+        self.sessions.has_valid_session(earlier.id, now.instant)
+            && ![earlier.incarnation_id, self.settings.incarnation_id]
+                .contains(&request.incarnation_id)
+            && !is_in_its_place
     }
 
     fn check_directories(&self, request: &RegisterBroker) -> Result<(), Refusal> {
@@ -131,10 +138,10 @@ impl ControllerState {
     /// finalized levels.
     fn validated_features(&self, request: &RegisterBroker) -> Result<Vec<FeatureRange>, Refusal> {
         let finalized = &self.image.features;
-        let mut features = request.features.clone();
+        let features = request.features.clone();
         if !features.iter().any(|f| f.name == METADATA_VERSION) {
-            // A broker that does not report metadata.version supports only version 1.
-            features.push(SupportedLevels { min: 1, max: 1 }.to_range(METADATA_VERSION));
+            let message = "Request features do not contain 'metadata.version'";
+            return Err(Refusal::new(ErrorCode::InvalidRegistration, message));
         }
         for feature in &features {
             check_feature(feature, finalized.feature_level(&feature.name))?;
@@ -154,6 +161,14 @@ impl ControllerState {
         let Some(existing) = self.image.brokers.registration(id) else {
             return Vec::new();
         };
+        if !existing.directories.is_empty()
+            && !request
+                .directories
+                .iter()
+                .any(|it| existing.directories.contains(it))
+        {
+            warn!(broker = %id, "a broker restarted with empty disks; it copies its replicas from their leaders");
+        }
         let was_clean = existing.epoch == request.previous_broker_epoch;
         if was_clean || !self.image.features.elr_enabled() {
             return self.remove_from_isrs(id);

@@ -17,6 +17,10 @@ use super::{ControllerResult, Decision};
 /// The maximum length of a config value in bytes (Short.MAX_VALUE).
 const MAX_CONFIG_VALUE_BYTES: usize = 32_767;
 
+/// Kafka's messages for requests that name something twice.
+pub(crate) const DUPLICATE_RESOURCE: &str = "Each resource must appear at most once.";
+pub(crate) const DUPLICATE_CONFIG: &str = "Error due to duplicate config keys";
+
 pub(crate) trait ConfigRules: Send + Sync {
     /// Returns an error for the client unless the configs of a resource are valid. `all` are the
     /// configs after the change, `existing` those before.
@@ -88,7 +92,7 @@ impl ControllerState {
             let result = match occurrences.remove(resource) {
                 None => continue,
                 Some(1) => alter(resource, configs),
-                Some(_) => Err(invalid_request("Each resource must appear at most once.")),
+                Some(_) => Err(invalid_request(DUPLICATE_RESOURCE)),
             };
             let result =
                 result.map(|altered| records.extend(altered.into_iter().map(Record::from)));
@@ -106,7 +110,7 @@ impl ControllerState {
         let mut names: Vec<_> = changes.iter().map(|change| change.name.as_str()).collect();
         names.sort_unstable();
         if names.windows(2).any(|pair| pair[0] == pair[1]) {
-            return Err(invalid_request("Error due to duplicate config keys"));
+            return Err(invalid_request(DUPLICATE_CONFIG));
         }
         let without_value = |c: &&ConfigChange| c.value.is_none() && c.op != ConfigOp::Delete;
         let nulls = changes.iter().filter(without_value);

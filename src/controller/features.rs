@@ -8,9 +8,7 @@ use crate::metadata::image::features::{
     ELIGIBLE_LEADER_REPLICAS_VERSION, GROUP_VERSION, KRAFT_VERSION, METADATA_VERSION,
     SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION,
 };
-use crate::metadata::record::{
-    ClearElrRecord, FeatureLevelRecord, FeatureRange, NoOpRecord, Record,
-};
+use crate::metadata::record::{ClearElrRecord, FeatureLevelRecord, NoOpRecord, Record};
 use crate::metadata::version::MetadataVersion;
 use crate::protocol::error::{ErrorCode, Refusal};
 
@@ -48,7 +46,8 @@ const DEPENDENCIES: [(&str, i16, &str, i16); 1] = [(
 
 const DISABLED: SupportedLevels = SupportedLevels { min: 0, max: 0 };
 
-pub(crate) fn supported_features() -> Vec<FeatureRange> {
+#[cfg(test)]
+pub(super) fn supported_features() -> Vec<crate::metadata::record::FeatureRange> {
     let range = |(name, levels): &(&str, SupportedLevels)| levels.to_range(name);
     SUPPORTED_FEATURES.iter().map(range).collect()
 }

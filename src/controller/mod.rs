@@ -36,7 +36,7 @@ mod security;
 mod sessions;
 pub(crate) mod state;
 #[cfg(test)]
-mod testkit;
+pub(crate) mod testkit;
 mod topics;
 #[cfg(test)]
 mod topics_test;
@@ -117,6 +117,10 @@ impl Controller {
                 answer(state.register_broker(now, e), Answer::RegisterBroker)
             }
             Event::Heartbeat(e) => answer(state.process_heartbeat(now, &e), Answer::Heartbeat),
+            Event::BrokerDisconnected(e) => {
+                state.sessions.connection_closed(&e, now.instant);
+                (Vec::new(), Answer::BrokerDisconnected(Ok(())))
+            }
             Event::UnregisterBroker(e) => {
                 answer(state.unregister_broker(&e), Answer::UnregisterBroker)
             }
@@ -173,7 +177,7 @@ impl Machine for Controller {
         Outcome {
             records: self.state.limit_to_metadata_version(records),
             responses: vec![(request_id, answer)],
-            effects: Vec::new(),
+            ..Outcome::default()
         }
     }
 
@@ -195,9 +199,7 @@ impl Machine for Controller {
         self.state.sessions.timers.next()
     }
 
-    /// Handles one expired deadline. The next one is handled in a call of its own, because its
-    /// decision depends on the records of this one.
-    fn expire_timers(&mut self, now: Now) -> Outcome<Self> {
+    fn expire_timer(&mut self, now: Now) -> Outcome<Self> {
         let due = self.state.sessions.timers.pop_due(now.instant);
         let records = due.map_or_else(Vec::new, |due| match due {
             Deadline::Session(broker) => self.state.fence_expired_broker(broker),

@@ -1,5 +1,7 @@
 //! The requests that the controller handles, and their replies.
 
+use core::net::SocketAddr;
+
 use super::Controller;
 use crate::base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, ProducerId, TopicId, Uuid};
 pub(crate) use crate::config::alter::{ConfigChange, ConfigOp};
@@ -13,6 +15,7 @@ define_requests! {
     Controller;
     RegisterBroker -> Result<BrokerEpoch, Refusal>;
     Heartbeat -> Result<HeartbeatReply, Refusal>;
+    BrokerDisconnected -> Result<(), Refusal>;
     UnregisterBroker -> Result<(), Refusal>;
     RegisterController -> Result<(), Refusal>;
     CreateTopics -> Result<Vec<(String, Result<CreatedTopic, Refusal>)>, Refusal>;
@@ -72,6 +75,15 @@ pub(crate) struct Heartbeat {
     pub(crate) want_fence: bool,
     pub(crate) want_shut_down: bool,
     pub(crate) offline_directories: Vec<DirectoryId>,
+    /// The broker's end of the connection.
+    pub(crate) connection: SocketAddr,
+}
+
+/// The end of a connection with heartbeats, from a broker that would open another one at once.
+#[derive(Clone, Debug)]
+pub(crate) struct BrokerDisconnected {
+    pub(crate) broker_id: NodeId,
+    pub(crate) connection: SocketAddr,
 }
 
 /// The state of a broker according to the controller, as the reply to its heartbeat.
@@ -142,7 +154,7 @@ pub(crate) struct DeleteTopics {
 }
 
 /// The name or the id of a topic. An invalid request may contain both or neither.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct TopicNameOrId {
     pub(crate) name: Option<String>,
     pub(crate) topic_id: Option<TopicId>,

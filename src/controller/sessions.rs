@@ -12,13 +12,21 @@
 //!   └────────────────────────────── session expires ─────────────────────────────────────┘
 //! ```
 
+use core::net::SocketAddr;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use crate::base::NodeId;
 use crate::base::timers::Timers;
 
-use super::requests::Heartbeat;
+use super::requests::{BrokerDisconnected, Heartbeat};
+
+/// The rest of a session after its connection has closed. The operating system closes it when the
+/// process ends, so its partitions need not wait for the session timeout.
+const RECONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// The first session of a broker that is also a voter. It learns of a new controller at once,
+/// unless it has ended together with the former one.
+pub(super) const VOTER_TIMEOUT: Duration = Duration::from_millis(1500);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum Deadline {
@@ -56,6 +64,8 @@ struct BrokerSession {
     shutdown_offset: Option<i64>,
     /// The end of the broker's session, or `None` if the broker has sent no heartbeat yet.
     valid_until: Option<Instant>,
+    /// The connection of the last heartbeat.
+    connection: Option<SocketAddr>,
 }
 
 impl BrokerSession {
@@ -95,6 +105,7 @@ impl BrokerSessions {
             metadata_offset: -1,
             shutdown_offset: None,
             valid_until: None,
+            connection: None,
         });
         session.fenced = fenced;
     }
@@ -109,6 +120,23 @@ impl BrokerSessions {
             let until = now + self.timeout;
             session.valid_until = Some(until);
             self.timers.set(Deadline::Session(id), until);
+        }
+    }
+
+    /// Lets a session end at `until` at the latest, unless another heartbeat arrives.
+    pub(super) fn shorten_session(&mut self, id: NodeId, until: Instant) {
+        if let Some(session) = self.brokers.get_mut(&id)
+            && session.valid_until > Some(until)
+        {
+            session.valid_until = Some(until);
+            self.timers.set(Deadline::Session(id), until);
+        }
+    }
+
+    pub(super) fn connection_closed(&mut self, event: &BrokerDisconnected, now: Instant) {
+        let session = self.brokers.get(&event.broker_id);
+        if session.is_some_and(|session| session.connection == Some(event.connection)) {
+            self.shorten_session(event.broker_id, now + RECONNECT_TIMEOUT);
         }
     }
 
@@ -178,6 +206,11 @@ impl BrokerSessions {
             return;
         };
         session.fenced = next.is_fenced();
+        session.connection = Some(heartbeat.connection);
+        if next == BrokerControlState::ShutdownNow {
+            // The next process with this id may register at once.
+            session.valid_until = None;
+        }
         session.metadata_offset = heartbeat.metadata_offset;
         match next {
             BrokerControlState::ControlledShutdown => {

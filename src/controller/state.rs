@@ -17,11 +17,13 @@ use crate::protocol::error::{ErrorCode, Refusal};
 use super::configs::ConfigRules;
 use super::partition_change::PartitionChangeBuilder;
 use super::requests::Election;
-use super::sessions::{BrokerSessions, Deadline};
+use super::sessions::{BrokerSessions, Deadline, VOTER_TIMEOUT};
 
 /// The settings of a controller, fixed while it runs, and its sources of random values.
 pub(crate) struct ControllerSettings {
     pub(crate) node_id: NodeId,
+    /// The id of this process, with which its broker registers.
+    pub(crate) incarnation_id: Uuid,
     pub(crate) cluster_id: String,
     /// The other voters of the quorum, which must be registered before a feature level is raised.
     pub(crate) voters: Vec<NodeId>,
@@ -108,6 +110,9 @@ impl ControllerState {
             if !broker.fenced {
                 sessions.extend_session(broker.id, now.instant);
             }
+        }
+        for voter in &settings.voters {
+            sessions.shorten_session(*voter, now.instant + VOTER_TIMEOUT);
         }
         let unclean_election_interval = Some(settings.unclean_election_interval);
         for (deadline, interval) in [

@@ -60,9 +60,10 @@ impl ConfigRules for TestConfigRules {
     }
 }
 
-pub(super) fn test_settings() -> Arc<ControllerSettings> {
+pub(crate) fn test_settings() -> Arc<ControllerSettings> {
     let next = AtomicU64::new(1000);
     Arc::new(ControllerSettings {
+        incarnation_id: Uuid::ONE,
         node_id: NodeId(100),
         cluster_id: "a-cluster".to_owned(),
         voters: vec![NodeId(100)],
@@ -202,6 +203,7 @@ impl TestCluster {
             want_fence: false,
             want_shut_down: false,
             offline_directories: Vec::new(),
+            connection: ([127, 0, 0, 1], 1).into(),
         }
     }
 

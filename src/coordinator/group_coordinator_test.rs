@@ -1,7 +1,12 @@
-use super::super::group::records::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
+use tokio::sync::watch;
+
+use super::super::group::records::{OffsetCommitKey, OffsetCommitValue};
+use super::super::shards::{Shard, ShardState};
 use super::super::testkit::{OFFSETS_TOPIC_ID, TestGroupNode, topic_id};
 use super::*;
+use crate::base::LeaderEpoch;
 use crate::log::config::LogConfig;
+use crate::os::clock;
 
 fn removed_topic(name: &str) -> BTreeMap<TopicId, Arc<str>> {
     BTreeMap::from([(topic_id(1), Arc::from(name))])
@@ -27,15 +32,6 @@ fn set_max_message_bytes(partition: &Partition, max_message_bytes: usize) {
         ..LogConfig::default()
     };
     partition.with_log(|log| log.set_config(config.into()));
-}
-
-#[test]
-fn groups_map_to_the_same_partitions_as_in_kafka() {
-    // The values of `String.hashCode` are 0, 98629247, Integer.MIN_VALUE and 347379084.
-    assert_eq!(partition_of("", 50), 0);
-    assert_eq!(partition_of("group", 50), 47);
-    assert_eq!(partition_of("polygenelubricants", 50), 0);
-    assert_eq!(partition_of("grüße \u{1f600}", 7), 3);
 }
 
 #[tokio::test]
@@ -68,21 +64,13 @@ async fn node_with_failed_removal() -> (TestGroupNode, Arc<Partition>) {
     (node, partition)
 }
 
-#[tokio::test]
-async fn a_failed_offset_removal_is_repeated_by_the_next_machine() {
+#[tokio::test(start_paused = true)]
+async fn a_refused_offset_removal_is_repeated_until_the_log_accepts_it() {
     let (node, partition) = node_with_failed_removal().await;
-    set_max_message_bytes(&partition, 10_000);
-    let waited = node.commit("t", 71).await;
-    assert_eq!(waited, Err(ErrorCode::CoordinatorLoadInProgress));
-    assert_eq!(node.committed_offsets().await, []);
-}
-
-#[tokio::test]
-async fn groups_stay_readable_if_offsets_cannot_be_removed() {
-    let (node, _) = node_with_failed_removal().await;
-    // The loader retries the removal once.
-    assert!(node.commit("t", 71).await.is_err());
     assert_eq!(node.committed_offsets().await, [offset("t", 70)]);
+    set_max_message_bytes(&partition, 10_000);
+    clock::sleep(Duration::from_secs(1)).await;
+    assert_eq!(node.committed_offsets().await, []);
 }
 
 #[tokio::test(start_paused = true)]
@@ -90,13 +78,13 @@ async fn heartbeats_succeed_while_groups_load() {
     let node = TestGroupNode::start(&[]);
     let (_loader, machine) = watch::channel(ShardState::Loading);
     let loading = Shard {
+        partition: node.replicas.partition(OFFSETS_TOPIC_ID, 0).unwrap(),
         epoch: LeaderEpoch(0),
-        cause: Arc::default(),
         machine,
-        deleted: DeletedTopics::default(),
+        missed_changes: Arc::default(),
     };
     let partition = (OFFSETS_TOPIC_ID, 0);
-    node.groups.shards.lock().insert(partition, loading);
+    node.groups.shards.shards.lock().insert(partition, loading);
     assert_eq!(node.groups.heartbeat(heartbeat("g")).await, Ok(()));
     let nameless = node.groups.heartbeat(heartbeat("")).await;
     assert_eq!(nameless, Err(ErrorCode::InvalidGroupId));
@@ -108,7 +96,6 @@ async fn heartbeats_succeed_while_groups_load() {
 async fn the_record_size_limit_follows_max_message_bytes() {
     let node = TestGroupNode::start(&[]);
     let partition = node.replicas.partition(OFFSETS_TOPIC_ID, 0).unwrap();
-    let settings = node.groups.settings(&partition);
     let key = OffsetCommitKey {
         group: "g".into(),
         topic: "t".into(),
@@ -119,9 +106,29 @@ async fn the_record_size_limit_follows_max_message_bytes() {
         ..OffsetCommitValue::default()
     };
     let record = GroupRecord::OffsetCommit(key, Some(value));
-    assert!((settings.record_fits)(&record));
-    for (max_message_bytes, fits) in [(2000, false), (4000, true)] {
+    let fits = || record_fits(&partition, &record, Compression::default());
+    assert!(fits());
+    for (max_message_bytes, expected) in [(2000, false), (4000, true)] {
         set_max_message_bytes(&partition, max_message_bytes);
-        assert_eq!((settings.record_fits)(&record), fits);
+        assert_eq!(fits(), expected);
     }
+}
+
+#[tokio::test]
+async fn a_refused_commit_changes_nothing_for_others() {
+    let node = TestGroupNode::start(&[]);
+    node.commit("t", 70).await.unwrap();
+    let partition = node.replicas.partition(OFFSETS_TOPIC_ID, 0).unwrap();
+    let key = (OFFSETS_TOPIC_ID, 0);
+    let shard = node.groups.shards.shards.lock()[&key].clone();
+    set_max_message_bytes(&partition, 0);
+    let refused = node.commit("t", 71).await;
+    assert_eq!(refused, Err(ErrorCode::UnknownServerError));
+    assert_eq!(node.committed_offsets().await, [offset("t", 70)]);
+    set_max_message_bytes(&partition, 10_000);
+    node.commit("t", 72).await.unwrap();
+    assert_eq!(node.committed_offsets().await, [offset("t", 72)]);
+    // The state machine is still the same one: the partition was not read again.
+    let now = node.groups.shards.shards.lock()[&key].clone();
+    assert!(now.machine.same_channel(&shard.machine));
 }

@@ -1,63 +1,43 @@
-//! The journal of a group state machine: a partition of `__consumer_offsets` that this node leads.
+//! The journal of a coordinator's state machine: a partition of an internal topic that this node
+//! leads.
 
+use std::marker::PhantomData;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI16, Ordering};
 
 use bytes::Bytes;
 
-use super::group::JournalEntry;
-use super::group::offsets::Producer;
-use super::group::records::GroupRecord;
+use super::entry::{JournalEntry, Producer, StoredRecord};
 use crate::base::LeaderEpoch;
-use crate::machine::journal::{CommitFuture, Journal, LeadershipLost};
+use crate::machine::journal::{CommitFuture, Journal, LeadershipLost, NotAppended};
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::records::batch::HEADER_LEN;
 use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::compress::Compression;
 use crate::protocol::records::control::ControlRecord;
-use crate::replica::commit;
-use crate::replica::partition::{NotAppended, Partition};
+use crate::replica::fault::PartitionFault;
+use crate::replica::partition::{self, Partition};
+use crate::replica::{RejectionReason, TransactionVerification, commit};
 
 /// The base sequence of transaction markers (`RecordBatch.NO_SEQUENCE`).
 const NO_SEQUENCE: i32 = -1;
 
-/// The base sequence of every batch of transactional offsets: these records are not numbered.
+/// The base sequence of every batch of transactional records: these records are not numbered.
 const FIRST_SEQUENCE: i32 = 0;
 
 /// The maximum number of bytes that a record adds to a batch in addition to its key and value.
 const RECORD_OVERHEAD: usize = 32;
 
 /// A partition as the journal of a state machine in one leader epoch.
-pub(super) struct PartitionJournal {
+pub(super) struct PartitionJournal<R> {
     pub(super) partition: Arc<Partition>,
-    pub(super) epoch: LeaderEpoch,
-    pub(super) compression: Compression,
-    /// The error that ended the journal, for requests that were waiting.
-    pub(super) cause: Arc<JournalFailure>,
+    epoch: LeaderEpoch,
+    compression: Compression,
+    records: PhantomData<fn(R)>,
 }
 
-/// The error code that ended a journal, or 0 while it works.
-#[derive(Debug, Default)]
-pub(super) struct JournalFailure(AtomicI16);
-
-impl JournalFailure {
-    /// The error code for clients whose request failed with the journal
-    /// (`CoordinatorOperationExceptionHelper`).
-    pub(super) fn client_error(&self) -> ErrorCode {
-        match ErrorCode::from_code(self.0.load(Ordering::Acquire)) {
-            Some(
-                ErrorCode::NotEnoughReplicas
-                | ErrorCode::UnknownTopicOrPartition
-                | ErrorCode::RequestTimedOut,
-            ) => ErrorCode::CoordinatorNotAvailable,
-            _ => ErrorCode::NotCoordinator,
-        }
-    }
-}
-
-impl Journal for PartitionJournal {
-    type Record = JournalEntry;
+impl<R: StoredRecord + Send + Sync + 'static> Journal for PartitionJournal<R> {
+    type Record = JournalEntry<R>;
 
     fn end_offset(&self) -> i64 {
         self.partition.reader().log_end_offset()
@@ -65,75 +45,42 @@ impl Journal for PartitionJournal {
 
     fn try_append(
         &mut self,
-        records: &[JournalEntry],
-    ) -> Option<Result<CommitFuture, LeadershipLost>> {
-        let mut batches = self.batches(records);
-        let (Some(batch), true) = (batches.pop(), batches.is_empty()) else {
-            return None;
+        records: &[JournalEntry<R>],
+        is_divisible: bool,
+    ) -> Option<Result<usize, NotAppended>> {
+        let (batch, count) = match self.build_batch(records, is_divisible) {
+            Ok(built) => built,
+            Err(refused) => return Some(Err(refused)),
         };
         let partition = &self.partition;
-        let appended = partition.try_append_coordinator_records(self.epoch, &batch)?;
-        let committed = appended.map(|()| self.committed());
-        Some(committed.map_err(|why| self.leadership_lost(&why)))
+        let appended = partition.try_append_coordinator_records(
+            self.epoch,
+            &batch,
+            verification_of(records),
+        )?;
+        Some(
+            appended
+                .map_err(|why| self.not_appended(&why))
+                .map(|()| count),
+        )
     }
 
-    async fn append(&mut self, records: &[JournalEntry]) -> Result<CommitFuture, LeadershipLost> {
-        for batch in self.batches(records) {
-            let appended = self.partition.append_coordinator_records(self.epoch, batch);
-            appended.await.map_err(|why| self.leadership_lost(&why))?;
-        }
-        Ok(self.committed())
-    }
-}
-
-/// The current size limit of a batch in this partition.
-fn batch_bytes_max(partition: &Partition) -> usize {
-    let config = partition.reader().config();
-    let segment = usize::try_from(config.segment_bytes).unwrap_or(usize::MAX);
-    config.max_message_bytes.min(segment)
-}
-
-/// Whether a record fits into a batch of its own after compression, given the current limits of its
-/// topic (`CoordinatorRuntime.append`).
-pub(super) fn record_fits(
-    partition: &Partition,
-    record: &GroupRecord,
-    compression: Compression,
-) -> bool {
-    let limit = batch_bytes_max(partition);
-    let bytes = record_batch_bytes(record, limit, compression);
-    if bytes > limit {
-        let (partition, group) = (&partition.name, record.group());
-        tracing::error!(
-            %partition, %group, bytes, limit,
-            "a group record exceeds max.message.bytes of its topic and is not written"
-        );
-    }
-    bytes <= limit
-}
-
-/// The size of a batch with only this record. The result is exact if it exceeds `limit`, and an
-/// upper bound otherwise.
-fn record_batch_bytes(record: &GroupRecord, limit: usize, compression: Compression) -> usize {
-    let value = record.value().map_or(0, |value| value.len());
-    let bytes = HEADER_LEN + record.key().len() + value + RECORD_OVERHEAD;
-    if bytes <= limit {
-        return bytes;
-    }
-    let entry = [JournalEntry::Record(record.clone())];
-    let batches = batches(&entry, limit, compression);
-    batches.iter().map(Bytes::len).sum()
-}
-
-impl PartitionJournal {
-    fn batches(&self, records: &[JournalEntry]) -> Vec<Bytes> {
-        batches(records, batch_bytes_max(&self.partition), self.compression)
+    async fn append(
+        &mut self,
+        records: &[JournalEntry<R>],
+        is_divisible: bool,
+    ) -> Result<usize, NotAppended> {
+        let (batch, count) = self.build_batch(records, is_divisible)?;
+        let appended =
+            self.partition
+                .append_coordinator_records(self.epoch, batch, verification_of(records));
+        appended.await.map_err(|why| self.not_appended(&why))?;
+        Ok(count)
     }
 
-    /// Returns a future that completes when all records appended so far are committed.
-    fn committed(&self) -> CommitFuture {
+    fn committed(&mut self) -> CommitFuture {
         let end = self.end_offset();
-        if self.partition.high_watermark() >= end
+        if matches!(self.partition.is_committed(end, self.epoch), Ok(true))
             && !self.partition.needs_flush_before_response(end)
         {
             return Box::pin(std::future::ready(Ok(())));
@@ -144,112 +91,213 @@ impl PartitionJournal {
             committed.map_err(|_| LeadershipLost)
         })
     }
+}
 
-    fn leadership_lost(&self, why: &NotAppended) -> LeadershipLost {
-        let code = match why {
-            NotAppended::Unavailable(code) => *code,
-            NotAppended::Rejected(rejection) => {
+impl<R: StoredRecord> PartitionJournal<R> {
+    pub(super) fn new(
+        partition: Arc<Partition>,
+        epoch: LeaderEpoch,
+        compression: Compression,
+    ) -> Self {
+        Self {
+            partition,
+            epoch,
+            compression,
+            records: PhantomData,
+        }
+    }
+
+    /// Builds a batch and returns it with the number of its records.
+    fn build_batch(
+        &self,
+        records: &[JournalEntry<R>],
+        is_divisible: bool,
+    ) -> Result<(Bytes, usize), NotAppended> {
+        // The log refuses a batch that is too large after compression.
+        let size_max = match is_divisible {
+            true => batch_bytes_max(&self.partition),
+            false => usize::MAX,
+        };
+        let (batch, count) = build_batch(records, size_max, self.compression);
+        if count < records.len() && !is_divisible {
+            debug_assert!(
+                false,
+                "records of several producers do not fit into one batch"
+            );
+            return Err(NotAppended::Refused(ErrorCode::UnknownServerError));
+        }
+        Ok((batch, count))
+    }
+
+    fn not_appended(&self, why: &partition::NotAppended) -> NotAppended {
+        if let Some(code) = producer_error(why) {
+            return NotAppended::Refused(code);
+        }
+        match why {
+            partition::NotAppended::Rejected(rejection) => {
                 let partition = &self.partition.name;
-                tracing::error!(%partition, ?rejection, "the log rejected group records");
-                ErrorCode::UnknownServerError
+                tracing::error!(%partition, ?rejection, "the log rejected records of a coordinator");
+                NotAppended::Refused(ErrorCode::UnknownServerError)
             }
-        };
-        self.cause.0.store(code.code(), Ordering::Release);
-        LeadershipLost
-    }
-}
-
-/// Packs records into batches in order. Transactional records get their own batches. A batch is
-/// larger than `limit` only if its single record is.
-fn batches(entries: &[JournalEntry], limit: usize, compression: Compression) -> Vec<Bytes> {
-    let mut splitter = BatchSplitter {
-        finished: Vec::new(),
-        current: None,
-        compression,
-    };
-    let now_ms = clock::wall_ms();
-    for entry in entries {
-        match entry {
-            JournalEntry::Record(record) => splitter.add(None, record, now_ms, limit),
-            JournalEntry::Transactional(producer, record) => {
-                splitter.add(Some(*producer), record, now_ms, limit)
+            partition::NotAppended::Unavailable(_)
+                if self.partition.check_leader(self.epoch.0).is_err() =>
+            {
+                NotAppended::LeadershipLost
             }
-            JournalEntry::EndTransaction {
-                producer,
-                committed,
-                coordinator_epoch,
-            } => {
-                let control = ControlRecord::EndTransaction {
-                    committed: *committed,
-                    coordinator_epoch: *coordinator_epoch,
-                };
-                splitter.flush();
-                let mut batch = BatchBuilder::new(0)
-                    .producer(producer.id.0, producer.epoch, NO_SEQUENCE)
-                    .transactional()
-                    .control();
-                batch.append(now_ms, Some(&control.key()), Some(&control.value()), &[]);
-                splitter.finish(batch);
-            }
+            partition::NotAppended::Unavailable(fault) => NotAppended::Refused(client_error(fault)),
         }
     }
-    splitter.flush();
-    splitter.finished
 }
 
-struct BatchSplitter {
-    finished: Vec<Bytes>,
-    current: Option<(Option<Producer>, BatchBuilder)>,
+/// The error code for a client whose records were refused. Clients retry COORDINATOR_LOAD_IN_PROGRESS
+/// and stay connected to the coordinator. Apache Kafka returns NOT_COORDINATOR for a full disk and
+/// COORDINATOR_NOT_AVAILABLE for too few replicas in sync: librdkafka then searches the coordinator,
+/// sends no heartbeats meanwhile, and may lose its partitions.
+pub(super) fn client_error(fault: &PartitionFault) -> ErrorCode {
+    match fault {
+        PartitionFault::NotEnoughReplicas
+        | PartitionFault::CommitTimedOut
+        | PartitionFault::Write(_)
+        | PartitionFault::Offline => ErrorCode::CoordinatorLoadInProgress,
+        PartitionFault::NoReplica
+        | PartitionFault::Deleted
+        | PartitionFault::NotLeader
+        | PartitionFault::FencedLeaderEpoch
+        | PartitionFault::UnknownLeaderEpoch
+        | PartitionFault::NotEnoughReplicasAfterAppend
+        | PartitionFault::OffsetOutOfRange
+        | PartitionFault::Read(_)
+        | PartitionFault::Panicked => ErrorCode::UnknownServerError,
+    }
+}
+
+/// The error code for records or a marker that the state of their producer does not allow.
+pub(super) fn producer_error(why: &partition::NotAppended) -> Option<ErrorCode> {
+    if let partition::NotAppended::Rejected(rejection) = why
+        && let RejectionReason::Producer(fault) = rejection.reason
+    {
+        return Some(fault.into());
+    }
+    None
+}
+
+/// The current size limit of a batch in this partition.
+pub(super) fn batch_bytes_max(partition: &Partition) -> usize {
+    let config = partition.reader().config();
+    let segment = usize::try_from(config.segment_bytes).unwrap_or(usize::MAX);
+    config.max_message_bytes.min(segment)
+}
+
+/// The size of a batch with only this record. The result is exact if it exceeds `limit`, and an
+/// upper bound otherwise.
+pub(super) fn record_batch_bytes(
+    record: &impl StoredRecord,
+    limit: usize,
     compression: Compression,
+) -> usize {
+    let (key, value) = (record.key(), record.value());
+    let bytes = HEADER_LEN + record_bytes(&key, value.as_deref());
+    if bytes <= limit {
+        return bytes;
+    }
+    let mut batch = BatchBuilder::new(0).compression(compression);
+    batch.append(clock::wall_ms(), Some(&key), value.as_deref(), &[]);
+    finish(batch).len()
 }
 
-impl BatchSplitter {
-    fn add(&mut self, producer: Option<Producer>, record: &GroupRecord, now_ms: i64, limit: usize) {
-        let (key, value) = (record.key(), record.value());
-        let size = key.len() + value.as_ref().map_or(0, Vec::len) + RECORD_OVERHEAD;
-        let fits = |(batch_producer, batch): &(Option<Producer>, BatchBuilder)| {
-            *batch_producer == producer && batch.size() + size <= limit
+/// An upper bound for the size of a record in a batch.
+fn record_bytes(key: &[u8], value: Option<&[u8]>) -> usize {
+    key.len() + value.map_or(0, <[u8]>::len) + RECORD_OVERHEAD
+}
+
+/// Builds a batch of the first entries, and returns it with their number. All records of a batch
+/// have the same producer, and the end of a transaction has a batch of its own. The batch is larger
+/// than `size_max` only if its first record is.
+fn build_batch<R: StoredRecord>(
+    entries: &[JournalEntry<R>],
+    size_max: usize,
+    compression: Compression,
+) -> (Bytes, usize) {
+    let now_ms = clock::wall_ms();
+    let producer = match entries.first() {
+        Some(JournalEntry::Transactional(producer, _)) => Some(*producer),
+        Some(JournalEntry::Record(_)) | None => None,
+        Some(JournalEntry::EndTransaction {
+            producer,
+            committed,
+            coordinator_epoch,
+        }) => return (marker_batch(*producer, *committed, *coordinator_epoch), 1),
+    };
+    let batch = producer.map(|producer| transactional_batch(producer, FIRST_SEQUENCE));
+    let mut batch = batch
+        .unwrap_or_else(|| BatchBuilder::new(0))
+        .compression(compression);
+    let mut count = 0;
+    for entry in entries {
+        let record = match entry {
+            JournalEntry::Record(record) if producer.is_none() => record,
+            JournalEntry::Transactional(of, record) if Some(*of) == producer => record,
+            JournalEntry::Record(_)
+            | JournalEntry::Transactional(..)
+            | JournalEntry::EndTransaction { .. } => break,
         };
-        if !self.current.as_ref().is_some_and(fits) {
-            self.flush();
+        let (key, value) = (record.key(), record.value());
+        if count > 0 && batch.size() + record_bytes(&key, value.as_deref()) > size_max {
+            break;
         }
-        let compression = self.compression;
-        let (_, batch) = self.current.get_or_insert_with(|| {
-            let batch = BatchBuilder::new(0).compression(compression);
-            let batch = match producer {
-                Some(producer) => batch
-                    .producer(producer.id.0, producer.epoch, FIRST_SEQUENCE)
-                    .transactional(),
-                None => batch,
-            };
-            (producer, batch)
-        });
         batch.append(now_ms, Some(&key), value.as_deref(), &[]);
+        count += 1;
     }
+    (finish(batch), count)
+}
 
-    fn flush(&mut self) {
-        if let Some((_, batch)) = self.current.take() {
-            self.finish(batch);
-        }
-    }
+pub(super) fn marker_batch(producer: Producer, committed: bool, coordinator_epoch: i32) -> Bytes {
+    let control = ControlRecord::EndTransaction {
+        committed,
+        coordinator_epoch,
+    };
+    let mut batch = transactional_batch(producer, NO_SEQUENCE).control();
+    batch.append(
+        clock::wall_ms(),
+        Some(&control.key()),
+        Some(&control.value()),
+        &[],
+    );
+    finish(batch)
+}
 
-    fn finish(&mut self, batch: BatchBuilder) {
-        let batch = batch.build();
-        let batch = batch.expect("building a batch in memory never fails");
-        self.finished.push(Bytes::from(batch));
+fn verification_of<R>(entries: &[JournalEntry<R>]) -> TransactionVerification {
+    match entries.first() {
+        Some(
+            JournalEntry::Transactional(producer, _)
+            | JournalEntry::EndTransaction { producer, .. },
+        ) => producer.verification,
+        Some(JournalEntry::Record(_)) | None => TransactionVerification::NotRequired,
     }
+}
+
+fn transactional_batch(producer: Producer, base_sequence: i32) -> BatchBuilder {
+    BatchBuilder::new(0)
+        .producer(producer.id.0, producer.epoch, base_sequence)
+        .transactional()
+}
+
+fn finish(batch: BatchBuilder) -> Bytes {
+    let batch = batch.build();
+    Bytes::from(batch.expect("building a batch in memory never fails"))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::group::offsets::ProducerId;
-    use super::super::group::records::{OffsetCommitKey, OffsetCommitValue};
+    use super::super::group::records::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
     use super::*;
+    use crate::base::ProducerId;
     use crate::protocol::records::batch::Batch;
     use crate::protocol::records::compress::Codec;
     use crate::protocol::records::record::Records;
 
     const PRODUCER: Producer = Producer {
+        verification: TransactionVerification::NotRequired,
         id: ProducerId(9),
         epoch: 2,
     };
@@ -280,28 +328,35 @@ mod tests {
         records.iter().map(|it| record(it.unwrap())).collect()
     }
 
+    /// Builds batches until all entries are in one.
+    fn all_batches(mut entries: &[JournalEntry<GroupRecord>], size_max: usize) -> Vec<Bytes> {
+        let mut built = Vec::new();
+        while !entries.is_empty() {
+            let (batch, count) = build_batch(entries, size_max, Compression::default());
+            built.push(batch);
+            entries = &entries[count..];
+        }
+        built
+    }
+
     #[test]
-    fn records_are_split_into_batches_below_the_size_limit() {
+    fn a_batch_takes_as_many_records_as_fit() {
         let all: Vec<_> = (0..100).map(commit).collect();
         let entries: Vec<_> = all.iter().cloned().map(JournalEntry::Record).collect();
-        let built = batches(&entries, 2000, Compression::default());
+        let built = all_batches(&entries, 2000);
         assert!(built.len() > 5);
         assert!(built.iter().all(|batch| batch.len() <= 2000));
         let again: Vec<_> = built.iter().flat_map(read).collect();
         assert_eq!(again, all);
-        // Larger records are written anyway: the state machine checks the size before it creates
-        // them.
-        assert_eq!(batches(&entries[..2], 10, Compression::default()).len(), 2);
+        // A single record has its batch whatever its size.
+        assert_eq!(all_batches(&entries[..2], 10).len(), 2);
     }
 
     #[test]
     fn the_size_of_a_record_is_the_size_of_its_compressed_batch() {
         let record = commit(0);
-        let entry = JournalEntry::Record(record.clone());
-        let exact = batches(&[entry], 1, Compression::default());
         let size = |limit, compression| record_batch_bytes(&record, limit, compression);
-        let exact = exact[0].len();
-        assert_eq!(size(exact, Compression::default()), exact);
+        let exact = all_batches(&[JournalEntry::Record(record.clone())], 1)[0].len();
         assert_eq!(size(exact - 1, Compression::default()), exact);
         assert!(size(exact - 1, Codec::Gzip.into()) < exact);
         // Records that fit uncompressed are not compressed to measure them.
@@ -321,7 +376,7 @@ mod tests {
             },
             JournalEntry::Record(commit(3)),
         ];
-        let built = batches(&entries, 1 << 20, Compression::default());
+        let built = all_batches(&entries, 1 << 20);
         let header = |batch: &Bytes| {
             let header = Batch::parse(batch).unwrap().header;
             let kind = (header.is_transactional(), header.is_control());

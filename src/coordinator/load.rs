@@ -1,22 +1,21 @@
-//! Loads a partition of `__consumer_offsets` into its group state machine.
+//! Loads a partition of an internal topic into the state machine of its coordinator.
 
 use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
 
-use super::group::offsets::{Producer, ProducerId};
-use super::group::records::GroupRecord;
-use super::group::{GroupMachine, JournalEntry};
-use crate::machine::Machine;
+use super::entry::{JournalEntry, Producer, StoredRecord};
+use super::hosted::Hosted;
+use crate::base::ProducerId;
 use crate::os::clock;
 use crate::protocol::records::any_batch::{AnyBatch, AnyBatches};
 use crate::protocol::records::batch::{BadBatch, Batch};
 use crate::protocol::records::control::ControlRecord;
 use crate::protocol::records::legacy::LegacyBatch;
 use crate::protocol::records::record::{BadRecord, Records};
-use crate::replica::Fault;
 use crate::replica::partition::Partition;
+use crate::replica::{Fault, TransactionVerification};
 
 /// Why a partition could not be loaded.
 #[derive(Debug, thiserror::Error)]
@@ -38,8 +37,8 @@ pub(super) struct LoadSummary {
 
 /// Replays the log from its start to its end, reading at most `bytes_at_once` bytes at a time.
 /// Blocks on disk reads.
-pub(super) fn load(
-    machine: &mut GroupMachine,
+pub(super) fn load<M: Hosted>(
+    machine: &mut M,
     partition: &Arc<Partition>,
     bytes_at_once: usize,
 ) -> Result<LoadSummary, LoadError> {
@@ -72,8 +71,8 @@ pub(super) fn load(
     Ok(LoadSummary { records, since })
 }
 
-fn replay(
-    machine: &mut GroupMachine,
+fn replay<M: Hosted>(
+    machine: &mut M,
     batch: &Batch<'_>,
     partition: &Partition,
 ) -> Result<u64, LoadError> {
@@ -85,6 +84,7 @@ fn replay(
     let producer = Producer {
         id: ProducerId(header.producer_id),
         epoch: header.producer_epoch,
+        verification: TransactionVerification::NotRequired,
     };
     let mut count = 0;
     for record in records.iter() {
@@ -115,8 +115,8 @@ fn replay(
 }
 
 /// Replays a batch in a message format older than version 2.
-fn replay_legacy(
-    machine: &mut GroupMachine,
+fn replay_legacy<M: Hosted>(
+    machine: &mut M,
     batch: &LegacyBatch<'_>,
     partition: &Partition,
 ) -> Result<u64, LoadError> {
@@ -137,13 +137,13 @@ fn replay_legacy(
 }
 
 /// Replays one record. A transactional record stays pending until its transaction ends.
-fn replay_record(
-    machine: &mut GroupMachine,
+fn replay_record<M: Hosted>(
+    machine: &mut M,
     (key, value): (&[u8], Option<&[u8]>),
     producer: Option<Producer>,
     (partition, offset): (&Partition, i64),
 ) {
-    match GroupRecord::decode(key, value) {
+    match M::Stored::decode(key, value) {
         Ok(Some(record)) => match producer {
             Some(producer) => machine.replay(&JournalEntry::Transactional(producer, record)),
             None => machine.replay(&JournalEntry::Record(record)),
@@ -161,9 +161,9 @@ fn replay_record(
 mod tests {
     use super::*;
     use crate::base::TopicPartition;
+    use crate::coordinator::group::GroupMachine;
     use crate::coordinator::group::scenario::empty_machine;
     use crate::log::config::LogConfig;
-    use crate::log::producers::AppendOrigin;
     use crate::log::testkit::batch;
     use crate::os::disk::{Disk, OpenMode, TempDir};
     use crate::replica::testkit::leader;
@@ -174,7 +174,12 @@ mod tests {
         let partition = leader(&dir, LogConfig::default());
         let sent = batch(1, 10);
         for _ in 0..3 {
-            let append = partition.append(sent.clone(), false, AppendOrigin::Coordinator, true);
+            let append = partition.append(
+                sent.clone(),
+                false,
+                TransactionVerification::NotRequired,
+                true,
+            );
             append.await.unwrap();
         }
         let mut machine = empty_machine();

@@ -1,15 +1,26 @@
 //! Coordinators: state machines that keep their records in partitions of internal topics.
 //!
-//! - `group_coordinator`: maps a group to its partition and runs one state machine per partition.
+//! - `shards`: maps keys to partitions and runs one state machine for each partition.
+//! - `hosted`: what a state machine provides to run there.
+//! - `entry`: the entries in the log of a coordinator.
 //! - `journal`: appends the records of a state machine to its partition.
 //! - `load`: replays a partition into its state machine.
-//! - `effects`: runs the effects of state machines, such as resolving regular expressions.
+//! - `group_coordinator`: the coordinator of all groups.
 //! - `group`: consumer groups and their committed offsets, kept in `__consumer_offsets`.
+//! - `txn_coordinator`: the coordinator of all transactions.
+//! - `txn`: transactional ids and their transactions, kept in `__transaction_state`.
+//! - `markers`: ends transactions in their partitions. - `leaders`: requests to other brokers.
 
-mod effects;
+pub(crate) mod entry;
 pub(crate) mod group;
 pub(crate) mod group_coordinator;
+mod hosted;
 mod journal;
+mod leaders;
 mod load;
+mod markers;
+pub(crate) mod shards;
 #[cfg(test)]
 pub(crate) mod testkit;
+pub(crate) mod txn;
+pub(crate) mod txn_coordinator;

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use super::group::MetadataView;
 use super::group::requests::{CommitOffsets, CommittedPartition, CommittedTopic, FetchOffsets};
 use super::group_coordinator::GroupCoordinator;
+use super::txn_coordinator::TxnCoordinator;
 use crate::base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, TopicId, Uuid};
+use crate::client::NodeConnector;
 use crate::config::BrokerConfig;
 use crate::config::options::Options;
 use crate::log::dirs::LogDirs;
@@ -92,6 +94,22 @@ pub(crate) fn remove_topic_record(id: TopicId) -> Record {
 }
 
 impl TestGroupNode {
+    /// Creates a transaction coordinator that sees only the current metadata image.
+    pub(crate) fn new_txn_coordinator(&self) -> Arc<TxnCoordinator> {
+        let (image, connector) = (
+            Arc::new(self.image.clone()),
+            NodeConnector::new("PLAINTEXT", None),
+        );
+        Arc::new(TxnCoordinator::new(
+            self.options.startup_config(),
+            self.replicas.clone(),
+            self.groups.clone(),
+            &connector,
+            Arc::new(move || image.clone()),
+            self.tasks.clone(),
+        ))
+    }
+
     /// Starts a node with these options. `__consumer_offsets` has one partition.
     pub(crate) fn start(options: &[(&str, &str)]) -> Self {
         let dir = TempDir::new();

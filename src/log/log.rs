@@ -10,26 +10,24 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::active_segment::ActiveSegmentState;
 use super::config::LogConfig;
-use super::dirs::layout::{self, SegmentFile};
 use super::fault::{Fault, WithPath};
 use super::file_cache::{FileCache, LazyFile};
-use super::flush;
+use super::flush_state;
+use super::layout::{self, SegmentFile};
 use super::leader_epochs::LeaderEpochs;
-use super::prepare::PendingCreation;
 use super::producers::{
     ActiveProducer, AppendDecision, AppendOrigin, EndTxnMarker, Producers, TransactionVerification,
-    VerificationGuard,
+    TransactionalWrite, VerificationGuard,
 };
 use super::read::{LogReader, SharedState};
-use super::roll::ActiveSegmentState;
+use super::rejection::{Rejection, RejectionReason};
 use super::segment::{AppendedBatch, Segment};
-use super::validator::{self, Rejection, ValidatedBatch, ValidationContext};
-use crate::base::{LeaderEpoch, TopicPartition};
+use super::validator::{self, ValidatedBatch, ValidationContext};
+use crate::base::{LeaderEpoch, TopicId, TopicPartition};
 use crate::os::disk::with_suffix;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::records::any_batch::{AnyBatch, AnyBatches};
-use crate::protocol::records::batch::{BadBatch, Batch, BatchHeader};
+use crate::protocol::records::batch::{Batch, BatchHeader};
 use crate::protocol::records::control::ControlRecord;
 use crate::protocol::records::record::Records;
 
@@ -46,7 +44,7 @@ pub(crate) struct Log {
     pub(super) producers: Producers,
     pub(super) epochs: LeaderEpochs,
     pub(super) active_state: ActiveSegmentState,
-    pub(super) flush: flush::FlushState,
+    pub(super) flush: flush_state::FlushState,
     /// The number of batches whose positions the segments keep in memory.
     pub(super) recent_batch_count: usize,
     /// Whether anything was written since the log was opened after an orderly stop.
@@ -57,6 +55,12 @@ pub(crate) struct Log {
     pub(super) has_unwritten_epoch: bool,
     /// Set until the first append creates the directory of the log.
     pub(super) pending_creation: Option<PendingCreation>,
+}
+
+/// The arguments for creating the directory of a log at the first append.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PendingCreation {
+    pub(super) topic_id: Option<TopicId>,
 }
 
 /// The arguments of a leader's append, besides the records.
@@ -83,22 +87,15 @@ pub(crate) struct LogAppendInfo {
     /// Whether the append closed a segment and began a new one; the caller then starts a flush.
     pub(crate) rolled: bool,
     /// When the appended records must be durable.
-    pub(crate) flush_deadline: flush::FlushDeadline,
+    pub(crate) flush_deadline: flush_state::FlushDeadline,
     pub(crate) size: usize,
 }
 
+/// Why a leader did not append a batch.
 #[derive(Debug)]
 pub(crate) enum AppendError {
     /// The batch is invalid or not allowed here; the client gets an error response.
     Rejected(Box<Rejection>),
-    /// A batch fetched from the leader does not continue this log.
-    #[cfg_attr(not(test), expect(dead_code, reason = "followers need it"))]
-    UnexpectedOffset {
-        base_offset: i64,
-        log_end: i64,
-    },
-    /// A batch fetched from the leader is corrupt.
-    Corrupt(BadBatch),
     Fault(Fault),
 }
 
@@ -190,15 +187,14 @@ impl Log {
 
     /// Starts to verify that the transaction of a batch includes this partition. Returns `None`
     /// when no verification is needed.
-    #[expect(dead_code, reason = "transactions need it")]
     pub(crate) fn begin_verification(
         &mut self,
-        header: &BatchHeader,
+        write: TransactionalWrite,
         bumps_epoch: bool,
         now_ms: i64,
     ) -> Option<VerificationGuard> {
         self.producers
-            .begin_verification(header, bumps_epoch, now_ms)
+            .begin_verification(write, bumps_epoch, now_ms)
     }
 
     pub(crate) fn config(&self) -> Arc<LogConfig> {
@@ -258,19 +254,21 @@ impl Log {
         }
         header.base_offset = self.log_end_offset();
         header.partition_leader_epoch = context.leader_epoch.0;
-        let reject = |code: ErrorCode| Rejection::with_log_start(code, self.log_start_offset());
-        let marker = parse_marker(&header, &batch.records)
-            .ok_or_else(|| reject(ErrorCode::InvalidRecord))?;
+        let reject = |reason| Rejection::with_log_start(reason, self.log_start_offset());
+        let marker =
+            parse_marker(&header, &batch.records).ok_or_else(|| reject(RejectionReason::Header))?;
         if header.has_producer_id() {
             let producers = &self.producers;
             let decision = match marker {
                 Some(marker) => {
-                    let checked = producers.check_marker(&header, marker);
+                    let checked = producers.check_marker(&header, marker, context.verification);
                     checked.map(|()| AppendDecision::Append)
                 }
                 None => producers.check_batch(&header, context.origin, context.verification),
             };
-            if let AppendDecision::Duplicate(known) = decision.map_err(reject)? {
+            if let AppendDecision::Duplicate(known) =
+                decision.map_err(|fault| reject(fault.into()))?
+            {
                 return Ok(LogAppendInfo {
                     first_offset: known.first_offset,
                     last_offset: known.last_offset,
@@ -298,88 +296,9 @@ impl Log {
         })
     }
 
-    /// Appends the batches that a follower fetched from its leader. An incomplete batch at the end
-    /// is ignored. Returns `None` when there was no complete batch.
-    pub(crate) fn append_as_follower(
-        &mut self,
-        records: &Bytes,
-        now_ms: i64,
-    ) -> Result<Option<LogAppendInfo>, AppendError> {
-        let mut appended: Option<LogAppendInfo> = None;
-        for batch in AnyBatches::new(records) {
-            let batch = batch.map_err(AppendError::Corrupt)?;
-            batch.check_crc().map_err(AppendError::Corrupt)?;
-            let header = batch.header(self.log_end_offset());
-            let base_offset = header.base_offset;
-            let rolled = match self.log_start_inside_batch(&header)? {
-                Some(start) => self.write_batch_around_log_start(&batch, start, now_ms)?,
-                None => self.write_fetched_batch(&batch, now_ms)?,
-            };
-            let previous = appended.take();
-            appended = Some(LogAppendInfo {
-                first_offset: previous.map_or(base_offset, |appended| appended.first_offset),
-                last_offset: batch.last_offset(),
-                log_append_time_ms: -1,
-                log_start_offset: self.log_start_offset(),
-                is_duplicate: false,
-                rolled: rolled || previous.is_some_and(|appended| appended.rolled),
-                flush_deadline: self.flush_deadline(),
-                size: batch.bytes().len() + previous.map_or(0, |appended| appended.size),
-            });
-        }
-        Ok(appended)
-    }
-
-    /// Checks that a fetched batch starts at or after the log end. An empty log may also start
-    /// inside a batch, when DeleteRecords deleted the first records of it (KAFKA-6975); in this
-    /// case the log start offset is returned.
-    fn log_start_inside_batch(&self, header: &BatchHeader) -> Result<Option<i64>, AppendError> {
-        let (log_start, log_end) = (self.log_start_offset(), self.log_end_offset());
-        if header.base_offset >= log_end {
-            return Ok(None);
-        }
-        if log_start == log_end && header.last_offset() >= log_end {
-            return Ok(Some(log_start));
-        }
-        Err(AppendError::UnexpectedOffset {
-            base_offset: header.base_offset,
-            log_end,
-        })
-    }
-
-    /// Writes the first batch of a log whose log start offset lies inside that batch. The segment
-    /// starts at the base offset of the batch, the readable part at the log start offset.
-    fn write_batch_around_log_start(
-        &mut self,
-        batch: &AnyBatch<'_>,
-        log_start: i64,
-        now_ms: i64,
-    ) -> Result<bool, AppendError> {
-        let base_offset = batch.header(log_start).base_offset;
-        self.truncate_fully_and_start_at(base_offset, now_ms)?
-            .remove()?;
-        let rolled = self.write_fetched_batch(batch, now_ms)?;
-        self.advance_log_start_offset(log_start)?;
-        Ok(rolled)
-    }
-
-    fn write_fetched_batch(
-        &mut self,
-        batch: &AnyBatch<'_>,
-        now_ms: i64,
-    ) -> Result<bool, AppendError> {
-        let header = batch.header(self.log_end_offset());
-        let marker = match batch {
-            AnyBatch::Current(batch) => parse_marker(&header, batch.records_bytes()),
-            AnyBatch::Legacy(_) => None,
-        };
-        let marker = marker.unwrap_or_default();
-        Ok(self.write_batch(&header, &[batch.bytes()], marker, now_ms)?)
-    }
-
     /// Writes a batch whose offsets are final and makes it visible to readers. Returns whether a
     /// new segment was started for it.
-    fn write_batch(
+    pub(super) fn write_batch(
         &mut self,
         header: &BatchHeader,
         pieces: &[&[u8]],
@@ -391,7 +310,7 @@ impl Log {
         self.prepare_for_append(epoch, header.base_offset)?;
         self.is_modified = true;
         self.active_state.had_appends = true;
-        let rolled = self.should_roll(header, &config, now_ms)?;
+        let rolled = self.should_roll(header, 0, &config, now_ms)?;
         if rolled {
             self.roll(header.base_offset, now_ms)?;
         }
@@ -402,6 +321,21 @@ impl Log {
         if let Some(aborted) = aborted {
             segment.txn_index.append(aborted)?;
         }
+        let written = segment.write_at_end(pieces);
+        let added = written.and_then(|()| self.add_written_batch(header, marker, &config));
+        if added.is_err() && aborted.is_some() {
+            segment.txn_index.truncate_to(header.base_offset)?;
+        }
+        added.map(|()| rolled)
+    }
+
+    /// Makes the next batch in the file of the active segment visible to readers.
+    pub(super) fn add_written_batch(
+        &mut self,
+        header: &BatchHeader,
+        marker: Option<EndTxnMarker>,
+        config: &LogConfig,
+    ) -> Result<(), Fault> {
         let indexed = self.active_state.bytes_since_index > config.index_interval_bytes;
         let batch = AppendedBatch {
             base_offset: header.base_offset,
@@ -409,23 +343,20 @@ impl Log {
             max_timestamp: header.max_timestamp,
             needs_index_entry: indexed,
         };
-        if let Err(fault) = segment.append(pieces, batch) {
-            if aborted.is_some() {
-                segment.txn_index.truncate_to(header.base_offset)?;
-            }
-            return Err(fault);
-        }
+        let segment = self.active_segment();
+        let is_first = segment.size() == 0;
+        segment.add_written_batch(header.size() as u64, batch)?;
         if indexed {
             self.active_state.bytes_since_index = 0;
         }
         self.active_state.bytes_since_index += header.size() as u64;
-        if self.active_state.first_timestamp.is_none() && segment.size() == header.size() as u64 {
+        if self.active_state.first_timestamp.is_none() && is_first {
             self.active_state.first_timestamp = Some(header.max_timestamp);
         }
         self.limit_recent_batches(config.recent_batches_max);
         self.update_producers(header, marker);
         self.shared.set_log_end(header.next_offset());
-        Ok(rolled)
+        Ok(())
     }
 
     /// Updates the producer state with a batch that was written, before readers see its offsets.

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::checkpoint::{self, LEADER_EPOCHS};
 use super::config::LogConfig;
-use super::dirs::checkpoint::{self, LEADER_EPOCHS};
+use super::copied_batches::FollowerAppendError;
 use super::log::{AppendContext, AppendError, Log};
 use super::producers::AppendOrigin;
 use super::read::{LookupResult, ReadRange, ReadableBytes, SegmentInfo};
@@ -15,14 +16,14 @@ use super::validator::{self, ValidationContext};
 use crate::base::LeaderEpoch;
 use crate::os::disk::{Disk, TempDir};
 use crate::os::sim_disk::{self, Failure};
-use crate::protocol::error::ErrorCode;
+use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::records::batch::{Batch, Batches, TimestampType};
 use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::compress::{Codec, Compression};
 
 fn refused(log: &mut Log, records: &Bytes) -> ErrorCode {
     match log.append(records, client_append(0)) {
-        Err(AppendError::Rejected(rejection)) => rejection.refusal.code,
+        Err(AppendError::Rejected(rejection)) => Refusal::from(&*rejection).code,
         other => panic!("{other:?}"),
     }
 }
@@ -330,7 +331,7 @@ fn a_follower_appends_the_batches_of_its_leader_and_truncates_others() {
     assert_eq!(follower.epochs, leader.epochs);
     assert!(matches!(
         follower.append_as_follower(&Bytes::from(sent), 0),
-        Err(AppendError::UnexpectedOffset { base_offset: 0, .. })
+        Err(FollowerAppendError::UnexpectedOffset { base_offset: 0, .. })
     ));
     let ends = leader.reader().end_offset_of_epoch(LeaderEpoch(2));
     assert_eq!(ends.epoch, LeaderEpoch(2));
@@ -687,7 +688,7 @@ fn a_follower_may_begin_inside_a_batch() {
     ));
     assert!(matches!(
         log.append_as_follower(&sent, 0),
-        Err(AppendError::UnexpectedOffset {
+        Err(FollowerAppendError::UnexpectedOffset {
             base_offset: 0,
             log_end: 10
         })

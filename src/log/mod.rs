@@ -4,28 +4,38 @@
 //! The log of one partition:
 //!
 //! - [`log`]: appends to the log
+//! - [`copied_batches`]: appends the batches of another log
 //! - [`read`]: reads it without locking it
 //! - [`validator`]: checks a batch before a leader appends it
+//! - [`rejection`]: why a batch is not appended
 //! - [`prepare`]: stores directory, topic id and leader epoch before a batch
 //! - [`roll`], [`flush`], [`truncate`], [`retention`]: further operations of a log
 //! - [`config`], [`leader_epochs`], [`producers`]: its options and its state
+//! - [`active_segment`], [`flush_state`], [`resume_points`]: what its files do not contain
 //! - [`segment`], [`index`]: the files that a log consists of
 //! - [`recovery`]: opens a log, after an orderly stop or a crash
+//! - [`rebuild_producers`]: restores the state of producers from snapshots and batches
 //! - [`clean`]: compaction, which keeps the newest record of each key
 //!
 //! Around it:
 //!
-//! - [`dirs`]: the log directories of a node, and the names and files in them
+//! - [`dirs`]: the log directories of a node
+//! - [`layout`], [`checkpoint`]: the names of files and directories, and small files of offsets
 //! - [`file_cache`]: limits the number of open files
 //! - [`fault`]: errors of the disk, and corrupt files
 
+mod active_segment;
+mod checkpoint;
 pub(crate) mod clean;
 pub(crate) mod config;
+pub(crate) mod copied_batches;
 pub(crate) mod dirs;
 pub(crate) mod fault;
 pub(crate) mod file_cache;
-pub(crate) mod flush;
+mod flush;
+pub(crate) mod flush_state;
 pub(crate) mod index;
+pub(crate) mod layout;
 pub(crate) mod leader_epochs;
 #[expect(
     clippy::module_inception,
@@ -35,7 +45,10 @@ pub(crate) mod log;
 mod prepare;
 pub(crate) mod producers;
 pub(crate) mod read;
+mod rebuild_producers;
 pub(crate) mod recovery;
+pub(crate) mod rejection;
+mod resume_points;
 pub(crate) mod retention;
 mod roll;
 pub(crate) mod segment;

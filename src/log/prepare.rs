@@ -1,19 +1,13 @@
 //! Preparing a log for an append: its directory, its topic id and the current leader epoch must be
 //! stored before the first batch.
 
-use super::dirs::checkpoint::{self, LEADER_EPOCHS};
-use super::dirs::layout;
+use super::checkpoint::{self, LEADER_EPOCHS};
 use super::fault::{Fault, WithPath};
+use super::layout;
 use super::leader_epochs::LeaderEpochs;
-use super::log::Log;
-use crate::base::{LeaderEpoch, TopicId};
+use super::log::{Log, PendingCreation};
+use crate::base::LeaderEpoch;
 use crate::os::disk::{Disk, OpenMode};
-
-/// The arguments for creating the directory of a log at the first append.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct PendingCreation {
-    pub(super) topic_id: Option<TopicId>,
-}
 
 impl Log {
     /// Sets the start offset of a new leader epoch. The epoch is written to disk with its first

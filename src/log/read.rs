@@ -292,11 +292,9 @@ impl LogReader {
         stable.max(self.log_start_offset())
     }
 
-    /// The first readable offset of the oldest open transaction.
-    pub(crate) fn first_open_txn_offset(&self) -> Option<i64> {
-        let first = self.shared.first_open_txn_offset.load(Ordering::Acquire);
-        // The transaction may have started in a part of the log that was deleted since.
-        (first < self.log_end_offset()).then(|| first.max(self.log_start_offset()))
+    /// Frees the completed transactions whose markers are replicated, also if no consumer reads.
+    pub(crate) fn forget_replicated_txns(&self, high_watermark: i64) {
+        self.last_stable_offset(high_watermark);
     }
 
     /// The end offset of a leader epoch, as OffsetForLeaderEpoch returns it.

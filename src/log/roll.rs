@@ -3,61 +3,29 @@
 
 use std::sync::Arc;
 
+use super::active_segment::ActiveSegmentState;
 use super::config::LogConfig;
-use super::dirs::layout::{self, SegmentFile};
 use super::fault::{Fault, WithPath};
+use super::layout::{self, SegmentFile};
 use super::log::Log;
 use super::segment::Segment;
-use crate::os::random;
 use crate::protocol::records::batch::BatchHeader;
 
 /// The maximum size of a segment: an index entry stores positions as signed 32-bit integers.
 const SEGMENT_BYTES_MAX: u64 = i32::MAX as u64;
 
-/// The state of the active segment that its files do not contain.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct ActiveSegmentState {
-    pub(super) bytes_since_index: u64,
-    /// The largest timestamp of the first batch, once it was read.
-    pub(super) first_timestamp: Option<i64>,
-    pub(super) created_ms: i64,
-    pub(super) jitter_ms: i64,
-    /// Whether anything was appended since the last check for idle files.
-    pub(super) had_appends: bool,
-    /// The base offset of a new segment that could not be started completely. Some of its files may
-    /// exist, and a restart would end the active segment at this offset. So the roll must be
-    /// completed or undone before the next append.
-    pub(super) unfinished_roll_offset: Option<i64>,
-}
-
-impl ActiveSegmentState {
-    pub(super) fn new(config: &LogConfig, now_ms: i64) -> Self {
-        let jitter = u64::try_from(config.segment_jitter_ms).unwrap_or(0);
-        let jitter = match jitter {
-            0 => 0,
-            bound => i64::try_from(random::random_below(bound)).unwrap_or(0),
-        };
-        Self {
-            bytes_since_index: 0,
-            first_timestamp: None,
-            created_ms: now_ms,
-            jitter_ms: jitter.min(config.segment_ms),
-            had_appends: true,
-            unfinished_roll_offset: None,
-        }
-    }
-}
-
 impl Log {
+    /// Whether a batch needs a new segment if `bytes_before` are appended before it.
     pub(super) fn should_roll(
         &mut self,
         header: &BatchHeader,
+        bytes_before: u64,
         config: &LogConfig,
         now_ms: i64,
     ) -> Result<bool, Fault> {
         let segment = Arc::clone(self.active_segment());
         let size = segment.size();
-        let incoming = header.size() as u64;
+        let incoming = bytes_before + header.size() as u64;
         let relative = header.last_offset() - segment.base_offset;
         if relative > i64::from(i32::MAX) {
             return Ok(true);

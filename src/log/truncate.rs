@@ -3,18 +3,28 @@
 
 use std::sync::Arc;
 
+use super::active_segment::ActiveSegmentState;
 use super::fault::{Fault, WithPath};
 use super::leader_epochs::LeaderEpochs;
 use super::log::{DeletedFiles, Log};
-use super::producers::rebuild;
-use super::roll::ActiveSegmentState;
+use super::read::floor_segment;
+use super::rebuild_producers;
 use super::segment::Segment;
 
 impl Log {
+    /// The first offset of the batch that contains `offset`, or `offset` itself if no batch does. A
+    /// truncation inside a batch would leave a gap that no fetch fills.
+    pub(crate) fn batch_start_at(&self, offset: i64) -> Result<i64, Fault> {
+        let Some(at) = floor_segment(&self.segments, offset) else {
+            return Ok(offset);
+        };
+        let batch = self.segments[at].locate_batch(offset)?;
+        Ok(batch.map_or(offset, |batch| batch.base_offset.min(offset)))
+    }
+
     /// Removes all batches that reach `offset` or lie above it. Returns the files of removed
     /// segments. The recovery point decreases and must be checkpointed before the next append, so
     /// that a recovery does not trust records that are not durable.
-    #[cfg_attr(not(test), expect(dead_code, reason = "followers need it"))]
     pub(crate) fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<DeletedFiles, Fault> {
         if offset >= self.log_end_offset() {
             return self.mark_deleted(Vec::new());
@@ -44,6 +54,10 @@ impl Log {
             .recent_batch_count
             .saturating_sub(active.drop_recent_batches(true));
         active.truncate_to(offset)?;
+        // Otherwise a crash could restore the batches without their leader epochs, and no leader
+        // would find that they differ from its own.
+        let file = active.log.open_for_writing()?;
+        file.sync_data().with_path(&active.log.path())?;
         self.shared
             .set_log_start(self.log_start_offset().min(offset));
         self.active_state = ActiveSegmentState::new(&self.config(), now_ms);
@@ -88,8 +102,8 @@ impl Log {
         if epochs.truncate_from_end(end) {
             self.store_epochs(epochs)?;
         }
-        rebuild::remove_snapshots_above(self.cache.disk(), &self.dir, end)?;
-        self.producers = rebuild::rebuild_producers(self, now_ms)?;
+        rebuild_producers::remove_snapshots_above(self.cache.disk(), &self.dir, end)?;
+        self.producers = rebuild_producers::rebuild_producers(self, now_ms)?;
         self.shared.clear_unreplicated_txns();
         self.shared
             .set_first_open_txn_offset(self.producers.first_open_txn_offset());

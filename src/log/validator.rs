@@ -8,13 +8,13 @@ use bytes::Bytes;
 
 use super::config::LogConfig;
 use super::producers::AppendOrigin;
+use super::rejection::{RecordError, Rejection, RejectionReason};
 use crate::base::TopicPartition;
-use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::records::batch::{
-    BadBatch, Batch, BatchHeader, COMMON_HEADER_LEN, CommonHeader, HEADER_LEN, TimestampType,
+    Batch, BatchHeader, COMMON_HEADER_LEN, CommonHeader, HEADER_LEN, TimestampType,
 };
 use crate::protocol::records::build::BatchBuilder;
-use crate::protocol::records::compress::{self, Codec, Compression};
+use crate::protocol::records::compress::{Codec, Compression};
 use crate::protocol::records::record::{BadRecord, RecordSummary, Records, validate_records};
 
 /// The maximum number of record errors in a Produce response.
@@ -23,41 +23,6 @@ const RECORD_ERRORS_MAX: usize = 10_000;
 /// The size limit of decompressed records for clients, whose lengths are signed 32-bit integers.
 const READ_BYTES_MAX: u64 = i32::MAX as u64;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct RecordError {
-    pub(crate) batch_index: i32,
-    pub(crate) message: String,
-}
-
-/// Why a batch is not appended, as the Produce response reports it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Rejection {
-    /// The error code, and the message that Kafka sends with it, if any.
-    pub(crate) refusal: Refusal,
-    /// The invalid records, if the error is about single records.
-    pub(crate) record_errors: Vec<RecordError>,
-    /// The log start offset, if the response includes it; `None` is sent as -1.
-    pub(crate) log_start_offset: Option<i64>,
-}
-
-impl Rejection {
-    fn new(refusal: impl Into<Refusal>) -> Self {
-        Self {
-            refusal: refusal.into(),
-            record_errors: Vec::new(),
-            log_start_offset: None,
-        }
-    }
-
-    /// An error response that includes the log start offset.
-    pub(crate) fn with_log_start(refusal: impl Into<Refusal>, log_start_offset: i64) -> Self {
-        Self {
-            log_start_offset: Some(log_start_offset),
-            ..Self::new(refusal)
-        }
-    }
-}
-
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ValidationContext<'a> {
     pub(crate) config: &'a LogConfig,
@@ -65,6 +30,17 @@ pub(crate) struct ValidationContext<'a> {
     pub(crate) partition: &'a TopicPartition,
     pub(crate) now_ms: i64,
     pub(crate) log_start_offset: i64,
+}
+
+impl ValidationContext<'_> {
+    /// A rejection whose response includes the log start offset.
+    fn reject(&self, reason: impl Into<RejectionReason>) -> Rejection {
+        Rejection::with_log_start(reason, self.log_start_offset)
+    }
+
+    fn unreadable(&self, bad: BadRecord) -> Rejection {
+        self.reject(RejectionReason::Unreadable(bad))
+    }
 }
 
 /// A validated batch, still without its offset and leader epoch.
@@ -82,43 +58,22 @@ pub(crate) struct ValidatedBatch {
 /// header (ProduceRequest.validateRecords).
 pub(crate) fn check_single_batch(records: &Bytes) -> Result<BatchHeader, Rejection> {
     if records.len() < COMMON_HEADER_LEN {
-        return Err(Rejection::new(ErrorCode::InvalidRecord));
+        return Err(Rejection::new(RejectionReason::NoBatch));
     }
-    let frame = CommonHeader::parse(records).map_err(rejection_of_malformed_batch)?;
+    let frame = CommonHeader::parse(records).map_err(Rejection::new)?;
     match frame.magic {
         2 => {}
-        0 | 1 => return Err(Rejection::new(ErrorCode::InvalidRecord)),
-        magic => {
-            let message = format!("Invalid magic found in record: {magic}");
-            return Err(Rejection::new(Refusal::new(
-                ErrorCode::CorruptMessage,
-                message,
-            )));
-        }
+        magic @ (0 | 1) => return Err(Rejection::new(RejectionReason::OldFormat(magic))),
+        magic => return Err(Rejection::new(RejectionReason::UnknownFormat(magic))),
     }
-    let batch = Batch::parse_without_offset_check(records).map_err(rejection_of_malformed_batch)?;
+    let batch = Batch::parse_without_offset_check(records).map_err(Rejection::new)?;
     // A complete second batch is an error; an incomplete one is ignored.
     let rest = &records[batch.bytes().len()..];
     let has_second = CommonHeader::parse(rest).is_ok_and(|frame| frame.size <= rest.len());
     if has_second {
-        return Err(Rejection::new(ErrorCode::InvalidRecord));
+        return Err(Rejection::new(RejectionReason::SeveralBatches));
     }
     Ok(batch.header)
-}
-
-fn rejection_of_malformed_batch(error: BadBatch) -> Rejection {
-    match error {
-        BadBatch::TooSmall(length) if length < 14 => Rejection::new(Refusal::new(
-            ErrorCode::CorruptMessage,
-            format!("Record size {length} is less than the minimum record overhead (14)"),
-        )),
-        BadBatch::Magic(_) | BadBatch::Checksum { .. } | BadBatch::TooSmall(_) => {
-            Rejection::new(ErrorCode::CorruptMessage)
-        }
-        BadBatch::CutShort { .. } | BadBatch::Codec(_) | BadBatch::Offsets { .. } => {
-            Rejection::new(ErrorCode::InvalidRecord)
-        }
-    }
 }
 
 /// Validates a batch, and applies the topic's timestamp type and codec. The offset is set later.
@@ -126,10 +81,9 @@ pub(crate) fn validate_batch(
     records: &Bytes,
     context: &ValidationContext<'_>,
 ) -> Result<ValidatedBatch, Rejection> {
-    let batch = Batch::parse_without_offset_check(records).map_err(rejection_of_malformed_batch)?;
+    let batch = Batch::parse_without_offset_check(records).map_err(Rejection::new)?;
     check_size_and_checksum(&batch, context)?;
-    check_header(&batch.header, context.origin)
-        .map_err(|code| Rejection::with_log_start(code, context.log_start_offset))?;
+    check_header(&batch.header, context.origin).map_err(|reason| context.reject(reason))?;
     let checked = check_records(&batch, context)?;
     // Kafka intends to renumber such a batch (KAFKA-9080), and some clients rely on it.
     let same = batch.header.codec().ok().filter(|_| checked.has_gaps);
@@ -140,10 +94,10 @@ pub(crate) fn validate_batch(
         None => keep_records(&batch, records, checked.max_timestamp, context),
     };
     if HEADER_LEN + validated.records.len() > context.config.max_message_bytes {
-        return Err(Rejection::new(ErrorCode::MessageTooLarge));
+        return Err(Rejection::new(RejectionReason::TooLarge));
     }
     if (HEADER_LEN + validated.records.len()) as u64 > context.config.segment_bytes {
-        return Err(Rejection::new(ErrorCode::RecordListTooLarge));
+        return Err(Rejection::new(RejectionReason::LargerThanSegment));
     }
     Ok(validated)
 }
@@ -153,20 +107,17 @@ fn check_size_and_checksum(
     context: &ValidationContext<'_>,
 ) -> Result<(), Rejection> {
     if context.origin == AppendOrigin::Client && batch.header.base_offset != 0 {
-        let code = ErrorCode::InvalidRecord;
-        return Err(Rejection::with_log_start(code, context.log_start_offset));
+        return Err(context.reject(RejectionReason::Header));
     }
     if batch.bytes().len() > context.config.max_message_bytes {
-        return Err(Rejection::new(ErrorCode::MessageTooLarge));
+        return Err(Rejection::new(RejectionReason::TooLarge));
     }
-    batch
-        .check_crc()
-        .map_err(|_| Rejection::new(ErrorCode::CorruptMessage))
+    batch.check_crc().map_err(Rejection::new)
 }
 
 /// Checks the header. Only clients must send a correct record count, no control records, and a
 /// sequence with each producer id.
-fn check_header(header: &BatchHeader, origin: AppendOrigin) -> Result<(), ErrorCode> {
+fn check_header(header: &BatchHeader, origin: AppendOrigin) -> Result<(), RejectionReason> {
     let offset_count = i64::from(header.last_offset_delta) + 1;
     let is_invalid_from_client = header.records_count <= 0
         || offset_count != i64::from(header.records_count)
@@ -175,7 +126,7 @@ fn check_header(header: &BatchHeader, origin: AppendOrigin) -> Result<(), ErrorC
     if (origin == AppendOrigin::Client && is_invalid_from_client)
         || header.validate_offsets().is_err()
     {
-        return Err(ErrorCode::InvalidRecord);
+        return Err(RejectionReason::Header);
     }
     Ok(())
 }
@@ -190,11 +141,10 @@ fn check_records(
     batch: &Batch<'_>,
     context: &ValidationContext<'_>,
 ) -> Result<CheckedRecords, Rejection> {
-    let reject = |code: ErrorCode| Rejection::with_log_start(code, context.log_start_offset);
     let header = &batch.header;
     let codec = header
         .codec()
-        .map_err(|bad| reject(error_code_for_unreadable(&bad.into())))?;
+        .map_err(|bad| context.unreadable(bad.into()))?;
     let compressed = codec != Codec::None;
     let mut errors = RecordErrors::default();
     let mut max_timestamp = -1;
@@ -204,7 +154,7 @@ fn check_records(
         max_timestamp = max_timestamp.max(header.record_timestamp(record.timestamp_delta));
         errors.check_record(&record, header, context);
     })
-    .map_err(|bad| reject(error_code_for_unreadable(&bad)))?;
+    .map_err(|bad| context.unreadable(bad))?;
     match errors.rejection(context) {
         Some(rejection) => Err(rejection),
         None => Ok(CheckedRecords {
@@ -221,21 +171,6 @@ fn inflated_bytes_max(header: &BatchHeader, context: &ValidationContext<'_>) -> 
     match context.config.compact || required_compression(header, context).is_some() {
         true => context.config.inflated_bytes_max,
         false => READ_BYTES_MAX.max(context.config.inflated_bytes_max),
-    }
-}
-
-/// The error code for records that cannot be read. When decompression fails, Kafka sends
-/// UNKNOWN_SERVER_ERROR, not INVALID_RECORD; CORRUPT_MESSAGE would make clients retry forever.
-fn error_code_for_unreadable(error: &BadRecord) -> ErrorCode {
-    match error {
-        BadRecord::Decompression(error) if compress::is_size_limit_error(error) => {
-            ErrorCode::MessageTooLarge
-        }
-        BadRecord::Decompression(_) | BadRecord::Batch(_) => ErrorCode::UnknownServerError,
-        BadRecord::CutShort { .. }
-        | BadRecord::Malformed { .. }
-        | BadRecord::TrailingData
-        | BadRecord::Messages(_) => ErrorCode::InvalidRecord,
     }
 }
 
@@ -325,19 +260,12 @@ impl RecordErrors {
         if self.list.is_empty() {
             return None;
         }
-        let refusal = if self.has_timestamp_error {
-            Refusal::new(
-                ErrorCode::InvalidTimestamp,
-                "One or more records have been rejected due to invalid timestamp",
-            )
-        } else {
-            Refusal::new(
-                ErrorCode::InvalidRecord,
-                describe_record_errors(&self.list, self.total),
-            )
+        let reason = match self.has_timestamp_error {
+            true => RejectionReason::InvalidTimestamps,
+            false => RejectionReason::InvalidRecords { total: self.total },
         };
         Some(Rejection {
-            refusal,
+            reason,
             record_errors: self.list,
             log_start_offset: Some(context.log_start_offset),
         })
@@ -366,25 +294,6 @@ fn offset_in_request(record: &RecordSummary, header: &BatchHeader) -> i64 {
     header
         .base_offset
         .wrapping_add(i64::from(record.offset_delta))
-}
-
-fn describe_record_errors(errors: &[RecordError], total: usize) -> String {
-    let shown: Vec<_> = errors
-        .iter()
-        .take(3)
-        .map(|error| {
-            format!(
-                "RecordError(batchIndex={}, message='{}')",
-                error.batch_index, error.message
-            )
-        })
-        .collect();
-    format!(
-        "One or more records have been rejected due to {} record errors in total, and only \
-         showing the first three errors at most: [{}]",
-        total,
-        shown.join(", ")
-    )
 }
 
 /// The codec to recompress a batch with, if needed. Transaction markers keep their codec.
@@ -431,7 +340,6 @@ fn recompress(
     compression: Compression,
     context: &ValidationContext<'_>,
 ) -> Result<ValidatedBatch, Rejection> {
-    let reject = |code: ErrorCode| Rejection::with_log_start(code, context.log_start_offset);
     let header = &batch.header;
     let mut builder = BatchBuilder::new(0).compression(compression).producer(
         header.producer_id,
@@ -447,17 +355,17 @@ fn recompress(
         builder = builder.log_append_time(context.now_ms);
     }
     let records = Records::decompress(batch, context.config.inflated_bytes_max)
-        .map_err(|bad| reject(error_code_for_unreadable(&bad)))?;
+        .map_err(|bad| context.unreadable(bad))?;
     for (delta, record) in (0i32..).zip(records.iter()) {
-        let record = record.map_err(|bad| reject(error_code_for_unreadable(&bad)))?;
+        let record = record.map_err(|bad| context.unreadable(bad))?;
         let timestamp = header.record_timestamp(record.timestamp_delta);
         builder.append_record(delta, timestamp, &record);
     }
     let built = builder
         .build()
-        .map_err(|_| reject(ErrorCode::MessageTooLarge))?;
+        .map_err(|_| context.reject(RejectionReason::TooLarge))?;
     let built = Bytes::from(built);
-    let header = BatchHeader::parse(&built).map_err(|_| reject(ErrorCode::CorruptMessage))?;
+    let header = BatchHeader::parse(&built).map_err(|bad| context.reject(bad))?;
     Ok(ValidatedBatch {
         header,
         records: built.slice(HEADER_LEN..),

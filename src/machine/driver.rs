@@ -1,14 +1,17 @@
-//! The task that runs a state machine: queue, handle, append, replay, respond.
+//! The task that runs a state machine: queue, handle, append, replay, reply.
 //!
-//! Responses and effects are held back until all earlier records are committed, so a read waits for
-//! the writes before it. Events that are queued together share one append. An idle state machine is
-//! parked, and callers run it on their own threads. When the node loses the leadership of the
-//! journal, the task ends: the state machine, its queue and its pending batches are dropped, and
-//! every caller gets an error.
+//! The records of each event are appended as one batch and then replayed, before the next event is
+//! handled. If the log refuses them, the state machine is unchanged, and the caller gets the error.
+//! Only the wait for the commit is shared by events that are queued together. Responses and effects
+//! are held back until all earlier records are committed, so a read waits for the writes before it.
+//!
+//! An idle state machine is parked, and callers run it on their own threads. When the node loses the
+//! leadership of the journal, the task ends: the state machine, its queue and its pending batches
+//! are dropped, and every caller gets an error.
 
 use std::any::Any;
 use std::collections::VecDeque;
-use std::future::pending;
+use std::future::{pending, ready};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -22,39 +25,41 @@ use crate::base::FastMap;
 use crate::os::clock;
 use crate::os::tasks::Tasks;
 
-use super::handle::{Handle, InlineResult, InlineRunner, QueuedEvent};
-use super::journal::{CommitFuture, Journal, LeadershipLost};
-use super::{Machine, Now, Outcome, RequestId};
+use super::handle::{Handle, InlineResult, InlineRunner, QueuedEvent, Reply, WeakHandle};
+use super::journal::{CommitFuture, Journal, LeadershipLost, NotAppended};
+use super::{AfterAppend, Machine, Now, Outcome, RequestId};
+use crate::protocol::error::ErrorCode;
 
 /// Limits of the queue and the appends of one state machine.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     /// The maximum number of queued events. Callers beyond it wait.
     pub(crate) queued_events: usize,
-    /// The maximum number of appended batches that are not committed yet.
-    pub(crate) appends_in_flight: usize,
-    /// The number of records after which no further event joins an append.
-    pub(crate) records_per_append: usize,
+    /// The maximum number of waits for a commit at the same time.
+    pub(crate) commits_in_flight: usize,
+    /// The maximum number of events that share the wait for their commit.
+    pub(crate) events_per_commit: usize,
 }
 
 impl Default for Limits {
     fn default() -> Self {
         Self {
             queued_events: 1024,
-            appends_in_flight: 64,
-            records_per_append: 1000,
+            commits_in_flight: 64,
+            events_per_commit: 1000,
         }
     }
 }
 
-/// Spawns the task of a state machine that has already replayed its journal. `perform` runs the
-/// effects and must not block.
+/// Spawns the task of a state machine that has already replayed its journal. No response is sent
+/// before all replayed records are committed. `perform` runs the effects and must not block; it also
+/// gets the handle of the state machine, for their results.
 pub(crate) fn spawn<M, J, F>(
     tasks: &Tasks,
     name: &'static str,
     limits: Limits,
     machine: M,
-    journal: J,
+    mut journal: J,
     perform: F,
 ) -> Handle<M>
 where
@@ -64,27 +69,33 @@ where
     M::Effect: Send,
     J: Journal + 'static,
     J::Record: Sync,
-    F: FnMut(M::Effect) + Send + 'static,
+    F: FnMut(M::Effect, &WeakHandle<M>) + Send + 'static,
 {
     let (sender, queue) = mpsc::channel(limits.queued_events);
-    let driver = Box::new(Driver {
+    let slot = Arc::new(IdleSlot {
+        driver: Mutex::default(),
+        task_wakeup: Notify::new(),
+    });
+    let handle = Handle::new(sender, slot.clone());
+    let replayed = journal.committed();
+    let mut driver = Box::new(Driver {
         machine,
+        handle: handle.downgrade(),
         journal,
         perform_effect: perform,
         limits,
         next_request_id: 0,
         waiters: FastMap::default(),
-        unwritten_outcome: None,
-        pending_batches: VecDeque::new(),
+        unfinished: None,
+        results: Results::default(),
+        has_appended: false,
+        pending_commits: VecDeque::new(),
         wakeup_at: None,
         failure: None,
     });
-    let slot = Arc::new(IdleSlot {
-        driver: Mutex::default(),
-        task_wakeup: Notify::new(),
-    });
+    driver.add_pending_commit(replayed);
     let stop = tasks.clone();
-    let idle_slot = IdleSlotGuard(slot.clone());
+    let idle_slot = IdleSlotGuard(slot);
     tasks.spawn(name, async move {
         select! {
             biased;
@@ -96,27 +107,51 @@ where
             }
         }
     });
-    Handle::new(sender, slot)
+    handle
 }
 
-/// An appended batch with the responses and effects that wait for its commit.
-struct PendingBatch<M: Machine> {
-    commit: CommitFuture,
-    responses: Vec<(RequestId, M::Response)>,
+/// The replies and effects of one or more events.
+struct Results<M: Machine> {
+    replies: Vec<(RequestId, Reply<M>)>,
     effects: Vec<M::Effect>,
+}
+
+impl<M: Machine> Default for Results<M> {
+    fn default() -> Self {
+        Self {
+            replies: Vec::new(),
+            effects: Vec::new(),
+        }
+    }
+}
+
+/// The results that wait for the commit of appended records.
+struct PendingCommit<M: Machine> {
+    commit: CommitFuture,
+    results: Results<M>,
+}
+
+/// An event whose append has to wait. The task finishes it before it handles another event.
+struct UnfinishedEvent<M: Machine> {
+    caller: RequestId,
+    outcome: Outcome<M>,
 }
 
 struct Driver<M: Machine, J, F> {
     machine: M,
+    handle: WeakHandle<M>,
     journal: J,
     perform_effect: F,
     limits: Limits,
     next_request_id: u64,
-    /// The callers that still wait for a response.
-    waiters: FastMap<RequestId, oneshot::Sender<M::Response>>,
-    /// The outcome of a replayed event whose records must be appended before any others.
-    unwritten_outcome: Option<Outcome<M>>,
-    pending_batches: VecDeque<PendingBatch<M>>,
+    /// The callers that still wait for a reply.
+    waiters: FastMap<RequestId, oneshot::Sender<Reply<M>>>,
+    unfinished: Option<UnfinishedEvent<M>>,
+    /// The results of events whose wait for the commit has not started.
+    results: Results<M>,
+    /// Whether these events appended any records.
+    has_appended: bool,
+    pending_commits: VecDeque<PendingCommit<M>>,
     /// The time at which the task wakes up to check the timers of the parked state machine.
     wakeup_at: Option<Instant>,
     /// The failure of a run on the thread of a caller, to be handled by the task.
@@ -129,7 +164,7 @@ enum Failure {
 }
 
 enum WakeReason<M: Machine> {
-    BatchCommitted,
+    Committed,
     EventQueued(Option<QueuedEvent<M>>),
     DeadlineReached,
     /// A caller ran the state machine and left work for the task.
@@ -173,7 +208,7 @@ where
     M::Response: Send,
     M::Effect: Send,
     J: Journal,
-    F: FnMut(M::Effect) + Send,
+    F: FnMut(M::Effect, &WeakHandle<M>) + Send,
 {
     fn run_inline(&self, event: M::Event) -> InlineResult<M> {
         let Some(mut slot) = self.driver.try_lock() else {
@@ -192,7 +227,7 @@ where
     }
 }
 
-/// Runs until the node loses the leadership, or until all handles are dropped and all batches are
+/// Runs until the node loses the leadership, or until all handles are dropped and all records are
 /// committed.
 async fn run_task<M, J, F>(
     mut driver: Box<Driver<M, J, F>>,
@@ -202,7 +237,7 @@ async fn run_task<M, J, F>(
 where
     M: Machine<Record = J::Record>,
     J: Journal,
-    F: FnMut(M::Effect),
+    F: FnMut(M::Effect, &WeakHandle<M>),
 {
     loop {
         let woken;
@@ -213,8 +248,8 @@ where
             (driver, woken)
         };
         match woken {
-            WakeReason::BatchCommitted => driver.complete_first_batch(),
-            WakeReason::EventQueued(None) => return driver.wait_for_pending_batches().await,
+            WakeReason::Committed => driver.complete_first_commit(),
+            WakeReason::EventQueued(None) => return driver.wait_for_pending_commits().await,
             WakeReason::EventQueued(first) => {
                 driver.handle_queued_events(first, &mut queue).await?
             }
@@ -247,9 +282,7 @@ where
 
 impl<M: Machine, J, F> Driver<M, J, F> {
     fn is_idle(&self) -> bool {
-        self.pending_batches.is_empty()
-            && self.unwritten_outcome.is_none()
-            && self.failure.is_none()
+        self.pending_commits.is_empty() && self.unfinished.is_none() && self.failure.is_none()
     }
 
     /// Whether the driver can stay parked after a caller ran it, without waking the task.
@@ -272,6 +305,19 @@ impl<M: Machine, J, F> Driver<M, J, F> {
         self.add_waiter(request_id)
     }
 
+    /// Holds the results collected so far back until `commit` completes, unless it is complete now.
+    fn add_pending_commit(&mut self, mut commit: CommitFuture) {
+        let mut context = Context::from_waker(Waker::noop());
+        let commit = match commit.as_mut().poll(&mut context) {
+            Poll::Ready(Ok(())) => return,
+            Poll::Ready(Err(LeadershipLost)) => Box::pin(ready(Err(LeadershipLost))),
+            Poll::Pending => commit,
+        };
+        let results = std::mem::take(&mut self.results);
+        self.pending_commits
+            .push_back(PendingCommit { commit, results });
+    }
+
     fn add_waiter(&mut self, request_id: RequestId) -> InlineResult<M> {
         let (answer, answered) = oneshot::channel();
         self.waiters.insert(request_id, answer);
@@ -283,39 +329,37 @@ impl<M, J, F> Driver<M, J, F>
 where
     M: Machine<Record = J::Record>,
     J: Journal,
-    F: FnMut(M::Effect),
+    F: FnMut(M::Effect, &WeakHandle<M>),
 {
     /// Handles an event on the thread of its caller without blocking. An append that must wait is
     /// left to the task.
     fn handle_inline(&mut self, event: M::Event) -> InlineResult<M> {
-        let request_id = self.allocate_request_id();
-        let outcome = self.machine.handle(self.now(0), request_id, event);
-        self.replay(&outcome.records);
-        if !outcome.records.is_empty() {
-            let Some(appended) = self.journal.try_append(&outcome.records) else {
-                self.unwritten_outcome = Some(outcome);
-                return self.add_waiter(request_id);
+        let caller = self.allocate_request_id();
+        let mut next = Some(self.machine.handle(self.now(), caller, event));
+        while let Some(mut outcome) = next {
+            let Some(appended) = self.try_append(&mut outcome) else {
+                self.unfinished = Some(UnfinishedEvent { caller, outcome });
+                return self.add_waiter(caller);
             };
-            let Ok(mut committed) = appended else {
-                return self.fail(Failure::LeadershipLost);
+            next = match self.settle(Some(caller), outcome, appended) {
+                Ok(next) => next,
+                Err(LeadershipLost) => return self.fail(Failure::LeadershipLost),
             };
-            let mut context = Context::from_waker(Waker::noop());
-            match committed.as_mut().poll(&mut context) {
-                Poll::Ready(Ok(())) => {}
-                Poll::Ready(Err(LeadershipLost)) => return self.fail(Failure::LeadershipLost),
-                Poll::Pending => {
-                    self.add_pending_batch(committed, outcome.responses, outcome.effects);
-                    return self.add_waiter(request_id);
-                }
+        }
+        if std::mem::take(&mut self.has_appended) {
+            let commit = self.journal.committed();
+            self.add_pending_commit(commit);
+            if !self.pending_commits.is_empty() {
+                return self.add_waiter(caller);
             }
         }
-        let mut responses = outcome.responses;
-        let index = responses.iter().position(|(to, _)| *to == request_id);
-        let response = index.map(|index| responses.remove(index).1);
-        self.complete_outcome(responses, outcome.effects);
-        match response {
-            Some(response) => InlineResult::Responded(response),
-            None => self.add_waiter(request_id),
+        let mut results = std::mem::take(&mut self.results);
+        let own = results.replies.iter().position(|(to, _)| *to == caller);
+        let reply = own.map(|index| results.replies.remove(index).1);
+        self.complete(results);
+        match reply {
+            Some(reply) => InlineResult::Replied(reply),
+            None => self.add_waiter(caller),
         }
     }
 
@@ -323,136 +367,233 @@ where
         &mut self,
         queue: &mut mpsc::Receiver<QueuedEvent<M>>,
     ) -> Result<WakeReason<M>, LeadershipLost> {
-        let room = self.pending_batches.len() < self.limits.appends_in_flight;
+        let room = self.pending_commits.len() < self.limits.commits_in_flight;
         let deadline = self.machine.next_deadline().filter(|_| room);
         select! {
             biased;
-            committed = wait_for_first_commit(&mut self.pending_batches) => {
-                committed.map(|()| WakeReason::BatchCommitted)
+            committed = wait_for_first_commit(&mut self.pending_commits) => {
+                committed.map(|()| WakeReason::Committed)
             }
             () = wait_until(deadline) => Ok(WakeReason::DeadlineReached),
             request = queue.recv(), if room => Ok(WakeReason::EventQueued(request)),
         }
     }
 
-    /// Handles an event and those queued behind it until the append is full. Each event is replayed
-    /// before the next one is handled. If the append fails, the whole state machine is dropped.
+    /// Handles an event and those queued behind it, one after the other. They share the wait for
+    /// their commit.
     async fn handle_queued_events(
         &mut self,
         first: Option<QueuedEvent<M>>,
         queue: &mut mpsc::Receiver<QueuedEvent<M>>,
     ) -> Result<(), LeadershipLost> {
-        let mut all = self.unwritten_outcome.take().unwrap_or_default();
+        self.finish_event().await?;
         let mut next = first.or_else(|| queue.try_recv().ok());
+        let mut handled = 0;
         while let Some(request) = next {
-            let request_id = self.allocate_request_id();
-            self.waiters.insert(request_id, request.response_sender);
-            let now = self.now(all.records.len());
-            let decided = self.machine.handle(now, request_id, request.event);
-            self.replay_and_merge(&mut all, decided);
-            next = if all.records.len() < self.limits.records_per_append {
-                queue.try_recv().ok()
-            } else {
-                None
+            let caller = self.allocate_request_id();
+            self.waiters.insert(caller, request.reply_sender);
+            let outcome = self.machine.handle(self.now(), caller, request.event);
+            self.append_and_settle(Some(caller), outcome).await?;
+            handled += 1;
+            next = match handled < self.limits.events_per_commit {
+                true => queue.try_recv().ok(),
+                false => None,
             };
         }
-        self.append_outcome(all).await
+        self.start_commit();
+        Ok(())
     }
 
     async fn expire_timers(&mut self) -> Result<(), LeadershipLost> {
-        let mut all = self.unwritten_outcome.take().unwrap_or_default();
-        let now = self.now(all.records.len());
-        // A caller that ran the state machine meanwhile may have moved the deadline.
-        let deadline = self.machine.next_deadline();
-        if deadline.is_some_and(|at| at <= now.instant) {
-            let decided = self.machine.expire_timers(now);
-            self.replay_and_merge(&mut all, decided);
+        self.finish_event().await?;
+        for _ in 0..self.limits.events_per_commit {
+            let now = self.now();
+            // A caller that ran the state machine meanwhile may have moved the deadline.
+            if self
+                .machine
+                .next_deadline()
+                .is_none_or(|at| at > now.instant)
+            {
+                break;
+            }
+            let outcome = self.machine.expire_timer(now);
+            self.append_and_settle(None, outcome).await?;
         }
-        self.append_outcome(all).await
+        self.start_commit();
+        Ok(())
     }
 
-    fn replay(&mut self, records: &[M::Record]) {
-        for record in records {
-            self.machine.replay(record);
+    /// Finishes the event that a caller left because its append had to wait.
+    async fn finish_event(&mut self) -> Result<(), LeadershipLost> {
+        match self.unfinished.take() {
+            Some(event) => {
+                self.append_and_settle(Some(event.caller), event.outcome)
+                    .await
+            }
+            None => Ok(()),
         }
     }
 
-    /// Replays the records of an outcome and merges it into the outcomes before it.
-    fn replay_and_merge(&mut self, all: &mut Outcome<M>, decided: Outcome<M>) {
-        self.replay(&decided.records);
-        all.records.extend(decided.records);
-        all.responses.extend(decided.responses);
-        all.effects.extend(decided.effects);
-    }
-
-    async fn append_outcome(&mut self, outcome: Outcome<M>) -> Result<(), LeadershipLost> {
-        if !outcome.records.is_empty() {
-            let commit = self.journal.append(&outcome.records).await?;
-            self.add_pending_batch(commit, outcome.responses, outcome.effects);
-        } else if let Some(last) = self.pending_batches.back_mut() {
-            last.responses.extend(outcome.responses);
-            last.effects.extend(outcome.effects);
-        } else {
-            self.complete_outcome(outcome.responses, outcome.effects);
+    async fn append_and_settle(
+        &mut self,
+        caller: Option<RequestId>,
+        outcome: Outcome<M>,
+    ) -> Result<(), LeadershipLost> {
+        let mut next = Some(outcome);
+        while let Some(mut outcome) = next {
+            let appended = self.append(&mut outcome).await;
+            next = self.settle(caller, outcome, appended)?;
         }
         Ok(())
     }
 
-    fn add_pending_batch(
-        &mut self,
-        commit: CommitFuture,
-        responses: Vec<(RequestId, M::Response)>,
-        effects: Vec<M::Effect>,
-    ) {
-        self.pending_batches.push_back(PendingBatch {
-            commit,
-            responses,
-            effects,
-        });
-    }
-
-    async fn wait_for_pending_batches(mut self: Box<Self>) -> Result<(), LeadershipLost> {
-        while !self.pending_batches.is_empty() {
-            wait_for_first_commit(&mut self.pending_batches).await?;
-            self.complete_first_batch();
-        }
-        Ok(())
-    }
-
-    fn complete_first_batch(&mut self) {
-        if let Some(parked) = self.pending_batches.pop_front() {
-            self.complete_outcome(parked.responses, parked.effects);
-        }
-    }
-
-    fn complete_outcome(
-        &mut self,
-        responses: Vec<(RequestId, M::Response)>,
-        effects: Vec<M::Effect>,
-    ) {
-        for (request_id, response) in responses {
-            if let Some(waiter) = self.waiters.remove(&request_id) {
-                // Sending a response fails if the caller no longer waits for it.
-                let _ = waiter.send(response);
+    /// Appends and replays the records of an outcome. Returns `None` if that has to wait; the
+    /// outcome then keeps the records that are not appended.
+    fn try_append(&mut self, outcome: &mut Outcome<M>) -> Option<Result<(), NotAppended>> {
+        while !outcome.records.is_empty() {
+            match self
+                .journal
+                .try_append(&outcome.records, outcome.is_divisible)?
+            {
+                Ok(count) => self.replay(outcome, count),
+                Err(error) => return Some(Err(error)),
             }
         }
-        effects.into_iter().for_each(&mut self.perform_effect);
+        Some(Ok(()))
     }
 
-    fn now(&self, pending_records: usize) -> Now {
-        let pending = i64::try_from(pending_records).expect("appends are bounded");
+    async fn append(&mut self, outcome: &mut Outcome<M>) -> Result<(), NotAppended> {
+        while !outcome.records.is_empty() {
+            let records = &outcome.records;
+            let count = self.journal.append(records, outcome.is_divisible).await?;
+            self.replay(outcome, count);
+        }
+        Ok(())
+    }
+
+    /// Replays the first records of an outcome, which were just appended.
+    fn replay(&mut self, outcome: &mut Outcome<M>, count: usize) {
+        self.has_appended = true;
+        for record in outcome.records.drain(..count) {
+            self.machine.replay(&record);
+        }
+    }
+
+    /// Collects the results of an event after its append. Returns the outcome of the changes that
+    /// depended on the append, if it is not empty.
+    fn settle(
+        &mut self,
+        caller: Option<RequestId>,
+        outcome: Outcome<M>,
+        appended: Result<(), NotAppended>,
+    ) -> Result<Option<Outcome<M>>, LeadershipLost> {
+        let appended = match appended {
+            Ok(()) => Ok(()),
+            Err(NotAppended::Refused(code)) => Err(code),
+            Err(NotAppended::LeadershipLost) => return Err(LeadershipLost),
+        };
+        for (to, response) in outcome.immediate_responses {
+            self.reply_at_once(to, Ok(response));
+        }
+        for (to, response) in outcome.responses {
+            // The caller of a refused append gets the error.
+            if appended.is_ok() || Some(to) != caller {
+                self.results.replies.push((to, Ok(response)));
+            }
+        }
+        match appended {
+            Ok(()) => self.results.effects.extend(outcome.effects),
+            Err(code) => {
+                if let Some(caller) = caller {
+                    self.reply_at_once(caller, Err(code));
+                }
+            }
+        }
+        Ok(self.run_after_append(outcome.after_append, appended))
+    }
+
+    fn run_after_append(
+        &mut self,
+        steps: Vec<AfterAppend<M>>,
+        appended: Result<(), ErrorCode>,
+    ) -> Option<Outcome<M>> {
+        let mut all: Option<Outcome<M>> = None;
+        for step in steps {
+            let now = self.now();
+            let outcome = step(&mut self.machine, now, appended);
+            match &mut all {
+                None => all = Some(outcome),
+                Some(all) => all.merge(outcome),
+            }
+        }
+        all
+    }
+
+    /// Sends a reply that depends on no record. A caller on whose thread the state machine runs has
+    /// no channel yet, and gets its reply with the results.
+    fn reply_at_once(&mut self, to: RequestId, reply: Reply<M>) {
+        match self.waiters.remove(&to) {
+            // Sending a reply fails if the caller no longer waits for it.
+            Some(waiter) => drop(waiter.send(reply)),
+            None => self.results.replies.push((to, reply)),
+        }
+    }
+
+    /// Starts the wait for the commit of the events handled so far.
+    fn start_commit(&mut self) {
+        if std::mem::take(&mut self.has_appended) {
+            let commit = self.journal.committed();
+            self.add_pending_commit(commit);
+        }
+        let results = std::mem::take(&mut self.results);
+        match self.pending_commits.back_mut() {
+            Some(last) => {
+                last.results.replies.extend(results.replies);
+                last.results.effects.extend(results.effects);
+            }
+            None => self.complete(results),
+        }
+    }
+
+    async fn wait_for_pending_commits(mut self: Box<Self>) -> Result<(), LeadershipLost> {
+        while !self.pending_commits.is_empty() {
+            wait_for_first_commit(&mut self.pending_commits).await?;
+            self.complete_first_commit();
+        }
+        Ok(())
+    }
+
+    fn complete_first_commit(&mut self) {
+        if let Some(committed) = self.pending_commits.pop_front() {
+            self.complete(committed.results);
+        }
+    }
+
+    fn complete(&mut self, results: Results<M>) {
+        for (request_id, reply) in results.replies {
+            if let Some(waiter) = self.waiters.remove(&request_id) {
+                // Sending a reply fails if the caller no longer waits for it.
+                let _ = waiter.send(reply);
+            }
+        }
+        for effect in results.effects {
+            (self.perform_effect)(effect, &self.handle);
+        }
+    }
+
+    fn now(&self) -> Now {
         Now {
             instant: clock::now(),
             wall_ms: clock::wall_ms(),
-            end_offset: self.journal.end_offset() + pending,
+            end_offset: self.journal.end_offset(),
         }
     }
 }
 
 async fn wait_for_first_commit<M: Machine>(
-    parked: &mut VecDeque<PendingBatch<M>>,
+    commits: &mut VecDeque<PendingCommit<M>>,
 ) -> Result<(), LeadershipLost> {
-    match parked.front_mut() {
+    match commits.front_mut() {
         Some(first) => (&mut first.commit).await,
         None => pending().await,
     }

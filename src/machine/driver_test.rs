@@ -4,7 +4,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use parking_lot::Mutex;
 
-use super::super::handle::MachineStopped;
+use super::super::handle::SendError;
 use super::*;
 
 /// A state machine that adds up numbers. Its records are the numbers.
@@ -16,7 +16,13 @@ struct Adder {
 
 enum Event {
     Add(u64),
+    /// Adds numbers whose records may be split into several batches.
+    AddAll(Vec<u64>),
+    /// Adds numbers whose records belong together.
+    AddTogether(Vec<u64>),
     Total,
+    /// Reads the total without waiting for commits.
+    CurrentTotal,
     AddLater(u64),
     Panic,
 }
@@ -35,6 +41,16 @@ impl Machine for Adder {
                 outcome.responses.push((request_id, self.total + number));
                 outcome.effects.push(number);
             }
+            Event::AddAll(numbers) => {
+                outcome.is_divisible = true;
+                outcome.responses.push((request_id, 0));
+                outcome.records = numbers;
+            }
+            Event::AddTogether(numbers) => {
+                outcome.responses.push((request_id, 0));
+                outcome.records = numbers;
+            }
+            Event::CurrentTotal => outcome.immediate_responses.push((request_id, self.total)),
             Event::Panic => panic!("the state machine panics"),
             Event::Total => outcome.responses.push((request_id, self.total)),
             Event::AddLater(seconds) => {
@@ -53,7 +69,7 @@ impl Machine for Adder {
         self.deadline
     }
 
-    fn expire_timers(&mut self, _now: Now) -> Outcome<Self> {
+    fn expire_timer(&mut self, _now: Now) -> Outcome<Self> {
         self.deadline = None;
         Outcome {
             records: vec![100],
@@ -70,10 +86,14 @@ struct TestJournalState {
     appends: Vec<Vec<u64>>,
     commits: VecDeque<oneshot::Sender<Result<(), LeadershipLost>>>,
     holds_commits: bool,
-    leadership_lost: bool,
+    /// The error of all appends.
+    error: Option<NotAppended>,
     /// Makes `try_append` succeed without waiting.
     appends_immediately: bool,
 }
+
+/// The number of records that fit into one batch of the test journal.
+const BATCH_RECORDS: usize = 3;
 
 impl Journal for TestJournal {
     type Record = u64;
@@ -83,31 +103,49 @@ impl Journal for TestJournal {
         i64::try_from(written).unwrap()
     }
 
-    fn try_append(&mut self, records: &[u64]) -> Option<Result<CommitFuture, LeadershipLost>> {
+    fn try_append(
+        &mut self,
+        records: &[u64],
+        is_divisible: bool,
+    ) -> Option<Result<usize, NotAppended>> {
         let is_quick = self.0.lock().appends_immediately;
-        is_quick.then(|| self.push(records))
+        is_quick.then(|| self.push(records, is_divisible))
     }
 
-    async fn append(&mut self, records: &[u64]) -> Result<CommitFuture, LeadershipLost> {
-        self.push(records)
+    async fn append(&mut self, records: &[u64], is_divisible: bool) -> Result<usize, NotAppended> {
+        self.push(records, is_divisible)
+    }
+
+    fn committed(&mut self) -> CommitFuture {
+        let mut state = self.0.lock();
+        if !state.holds_commits {
+            return Box::pin(async { Ok(()) });
+        }
+        let (commit, committed) = oneshot::channel();
+        state.commits.push_back(commit);
+        Box::pin(async move { committed.await.unwrap_or(Err(LeadershipLost)) })
     }
 }
 
 impl TestJournal {
-    fn push(&self, records: &[u64]) -> Result<CommitFuture, LeadershipLost> {
+    fn push(&self, records: &[u64], is_divisible: bool) -> Result<usize, NotAppended> {
         let mut state = self.0.lock();
-        if state.leadership_lost {
-            return Err(LeadershipLost);
+        if let Some(error) = state.error {
+            return Err(error);
         }
-        state.appends.push(records.to_vec());
-        if !state.holds_commits {
-            return Ok(Box::pin(async { Ok(()) }));
-        }
-        let (commit, committed) = oneshot::channel();
-        state.commits.push_back(commit);
-        Ok(Box::pin(async move {
-            committed.await.unwrap_or(Err(LeadershipLost))
-        }))
+        let count = match is_divisible {
+            true => records.len().min(BATCH_RECORDS),
+            false if records.len() > BATCH_RECORDS => {
+                return Err(NotAppended::Refused(ErrorCode::UnknownServerError));
+            }
+            false => records.len(),
+        };
+        state.appends.push(records[..count].to_vec());
+        Ok(count)
+    }
+
+    fn refuses(&self, error: impl Into<Option<ErrorCode>>) {
+        self.0.lock().error = error.into().map(NotAppended::Refused);
     }
 }
 
@@ -121,30 +159,41 @@ fn start_machine(journal: &TestJournal) -> (Handle<Adder>, Arc<Mutex<Vec<u64>>>,
         Limits::default(),
         Adder::default(),
         journal.clone(),
-        move |effect| effects.lock().push(effect),
+        move |effect, _| effects.lock().push(effect),
     );
     (handle, done, tasks)
 }
 
 #[tokio::test(start_paused = true)]
-async fn queued_events_share_one_append_and_get_a_response_each() {
+async fn queued_events_share_one_commit_and_get_a_response_each() {
     let journal = TestJournal::default();
+    journal.0.lock().holds_commits = true;
     let (handle, done, _tasks) = start_machine(&journal);
-    let responses = tokio::join!(
+    let commit = async {
+        clock::sleep(Duration::from_secs(1)).await;
+        let commits = std::mem::take(&mut journal.0.lock().commits);
+        // The first commit is that of the replayed records.
+        assert_eq!(commits.len(), 2);
+        for commit in commits {
+            commit.send(Ok(())).unwrap();
+        }
+    };
+    let (first, second, total, ()) = tokio::join!(
         handle.send(Event::Add(1)),
         handle.send(Event::Add(2)),
         handle.send(Event::Total),
+        commit,
     );
-    assert_eq!(responses, (Ok(1), Ok(3), Ok(3)));
-    assert_eq!(journal.0.lock().appends, [vec![1, 2]]);
+    assert_eq!((first, second, total), (Ok(1), Ok(3), Ok(3)));
+    assert_eq!(journal.0.lock().appends, [vec![1], vec![2]]);
     assert_eq!(*done.lock(), [1, 2]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_read_waits_for_earlier_writes_to_commit() {
     let journal = TestJournal::default();
-    journal.0.lock().holds_commits = true;
     let (handle, done, _tasks) = start_machine(&journal);
+    journal.0.lock().holds_commits = true;
     let mut add = Box::pin(handle.send(Event::Add(1)));
     let mut total = Box::pin(handle.send(Event::Total));
     let second = Duration::from_secs(1);
@@ -168,17 +217,17 @@ async fn an_expired_timer_appends_records() {
 #[tokio::test(start_paused = true)]
 async fn losing_the_leadership_stops_the_machine_and_fails_all_callers() {
     let journal = TestJournal::default();
-    journal.0.lock().holds_commits = true;
     let (handle, done, _tasks) = start_machine(&journal);
+    journal.0.lock().holds_commits = true;
     let request = handle.clone();
     let lose = async {
         clock::sleep(Duration::from_secs(1)).await;
-        journal.0.lock().leadership_lost = true;
+        journal.0.lock().error = Some(NotAppended::LeadershipLost);
         journal.0.lock().commits.clear();
     };
     let (add, ()) = tokio::join!(request.send(Event::Add(1)), lose);
-    assert_eq!(add, Err(MachineStopped));
-    assert_eq!(handle.send(Event::Total).await, Err(MachineStopped));
+    assert_eq!(add, Err(SendError::Stopped));
+    assert_eq!(handle.send(Event::Total).await, Err(SendError::Stopped));
     assert!(handle.is_stopped());
     assert!(done.lock().is_empty());
 }
@@ -187,7 +236,7 @@ async fn losing_the_leadership_stops_the_machine_and_fails_all_callers() {
 async fn stopping_all_tasks_stops_a_busy_machine() {
     let (handle, _done, tasks) = start_machine(&TestJournal::default());
     tasks.stop_and_wait().await;
-    assert_eq!(handle.send(Event::Total).await, Err(MachineStopped));
+    assert_eq!(handle.send(Event::Total).await, Err(SendError::Stopped));
 }
 
 /// Starts an idle state machine whose journal never waits.
@@ -221,7 +270,7 @@ async fn an_append_that_must_wait_is_left_to_the_task() {
         handle.send(Event::Total),
     );
     assert_eq!(responses, (Ok(2), Ok(4), Ok(4)));
-    assert_eq!(journal.0.lock().appends, [vec![1], vec![1, 2]]);
+    assert_eq!(journal.0.lock().appends, [vec![1], vec![1], vec![2]]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -264,23 +313,87 @@ async fn a_timer_set_on_the_thread_of_a_caller_expires_in_time() {
 #[tokio::test(start_paused = true)]
 async fn losing_the_leadership_on_the_thread_of_a_caller_stops_the_machine() {
     let (handle, journal, _tasks) = start_idle_machine().await;
-    journal.0.lock().leadership_lost = true;
-    assert_eq!(handle.send(Event::Add(1)).await, Err(MachineStopped));
-    assert_eq!(handle.send(Event::Total).await, Err(MachineStopped));
+    journal.0.lock().error = Some(NotAppended::LeadershipLost);
+    assert_eq!(handle.send(Event::Add(1)).await, Err(SendError::Stopped));
+    assert_eq!(handle.send(Event::Total).await, Err(SendError::Stopped));
     assert!(handle.is_stopped());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_panicking_machine_stops_the_node_but_not_its_caller() {
     let (handle, _journal, tasks) = start_idle_machine().await;
-    assert_eq!(handle.send(Event::Panic).await, Err(MachineStopped));
+    assert_eq!(handle.send(Event::Panic).await, Err(SendError::Stopped));
     tasks.stopped().await;
-    assert_eq!(handle.send(Event::Total).await, Err(MachineStopped));
+    assert_eq!(handle.send(Event::Total).await, Err(SendError::Stopped));
 }
 
 #[tokio::test(start_paused = true)]
 async fn stopping_all_tasks_stops_an_idle_machine() {
     let (handle, _journal, tasks) = start_idle_machine().await;
     tasks.stop_and_wait().await;
-    assert_eq!(handle.send(Event::Total).await, Err(MachineStopped));
+    assert_eq!(handle.send(Event::Total).await, Err(SendError::Stopped));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_append_costs_its_caller_an_error_and_changes_nothing() {
+    let refused = Err(SendError::Refused(ErrorCode::NotCoordinator));
+    // The first machine is run by its task, the second one by its callers.
+    for is_quick in [false, true] {
+        let (handle, journal, _tasks) = start_idle_machine().await;
+        journal.0.lock().appends_immediately = is_quick;
+        journal.refuses(ErrorCode::NotCoordinator);
+        let replies = tokio::join!(
+            handle.send(Event::Add(5)),
+            handle.send(Event::Total),
+            handle.send(Event::AddTogether(vec![1, 2])),
+        );
+        assert_eq!(replies, (refused, Ok(1), refused), "{is_quick}");
+        journal.refuses(None);
+        assert_eq!(handle.send(Event::Add(3)).await, Ok(4));
+        assert_eq!(journal.0.lock().appends, [vec![1], vec![3]]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_divisible_records_are_split_into_batches() {
+    for is_quick in [false, true] {
+        let (handle, journal, _tasks) = start_idle_machine().await;
+        journal.0.lock().appends_immediately = is_quick;
+        let together = handle.send(Event::AddTogether(vec![1; 4])).await;
+        let error = ErrorCode::UnknownServerError;
+        assert_eq!(together, Err(SendError::Refused(error)));
+        assert_eq!(handle.send(Event::AddAll(vec![1; 4])).await, Ok(0));
+        assert_eq!(handle.send(Event::Total).await, Ok(5));
+        let appends = journal.0.lock().appends.clone();
+        assert_eq!(appends, [vec![1], vec![1; 3], vec![1]], "{is_quick}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_immediate_response_waits_for_no_commit() {
+    let (handle, journal, _tasks) = start_idle_machine().await;
+    journal.0.lock().holds_commits = true;
+    let mut add = Box::pin(handle.send(Event::Add(1)));
+    let second = Duration::from_secs(1);
+    assert!(tokio::time::timeout(second, &mut add).await.is_err());
+    assert_eq!(handle.send(Event::CurrentTotal).await, Ok(2));
+    journal.refuses(ErrorCode::NotCoordinator);
+    let refused = handle.send(Event::Add(1)).await;
+    assert_eq!(refused, Err(SendError::Refused(ErrorCode::NotCoordinator)));
+    let commit = journal.0.lock().commits.pop_front().unwrap();
+    commit.send(Ok(())).unwrap();
+    assert_eq!(add.await, Ok(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_answered_before_the_replayed_records_are_committed() {
+    let journal = TestJournal::default();
+    journal.0.lock().holds_commits = true;
+    let (handle, _done, _tasks) = start_machine(&journal);
+    let mut total = Box::pin(handle.send(Event::Total));
+    let second = Duration::from_secs(1);
+    assert!(tokio::time::timeout(second, &mut total).await.is_err());
+    let commit = journal.0.lock().commits.pop_front().unwrap();
+    commit.send(Ok(())).unwrap();
+    assert_eq!(total.await, Ok(0));
 }

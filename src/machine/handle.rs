@@ -2,24 +2,34 @@
 //!
 //! The caller runs an idle state machine on its own thread. A commit then needs no wake-up of
 //! another thread, which would be most of its cost. Otherwise the event is queued for the task of
-//! the state machine, and queued events share one append.
+//! the state machine, and queued events share the wait for their commit.
 
 use std::sync::{Arc, Weak};
 
 use tokio::sync::{mpsc, oneshot};
 
 use super::Machine;
+use crate::protocol::error::ErrorCode;
 
-/// The state machine stopped: this node no longer leads its log or is shutting down. The request
-/// may or may not have taken effect.
+/// Why a request has no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the state machine no longer runs on this node")]
-pub(crate) struct MachineStopped;
+pub(crate) enum SendError {
+    /// This node no longer leads the log of the state machine, or is shutting down. The request may
+    /// or may not have taken effect.
+    #[error("the state machine no longer runs on this node")]
+    Stopped,
+    /// The log refused the records of the request, which changed nothing.
+    #[error("the log refused the records of the request: {0:?}")]
+    Refused(ErrorCode),
+}
 
-/// A queued event and the channel for its response.
+/// The response to a request, or the error with which the log refused its records.
+pub(super) type Reply<M> = Result<<M as Machine>::Response, ErrorCode>;
+
+/// A queued event and the channel for its reply.
 pub(super) struct QueuedEvent<M: Machine> {
     pub(super) event: M::Event,
-    pub(super) response_sender: oneshot::Sender<M::Response>,
+    pub(super) reply_sender: oneshot::Sender<Reply<M>>,
 }
 
 /// Runs an idle state machine on the thread of the caller.
@@ -30,9 +40,9 @@ pub(super) trait InlineRunner<M: Machine>: Send + Sync {
 
 /// The result of trying to run an idle state machine on the thread of the caller.
 pub(super) enum InlineResult<M: Machine> {
-    Responded(M::Response),
-    /// The event was handled. Its response follows after the commit.
-    Pending(oneshot::Receiver<M::Response>),
+    Replied(Reply<M>),
+    /// The event was handled. Its reply follows, usually after the commit.
+    Pending(oneshot::Receiver<Reply<M>>),
     /// The state machine is busy and did not handle the event.
     Busy(M::Event),
 }
@@ -64,19 +74,24 @@ impl<M: Machine> Handle<M> {
     }
 
     /// Sends an event and waits for its response. Waits for room first if the queue is full.
-    pub(crate) async fn send(&self, event: M::Event) -> Result<M::Response, MachineStopped> {
-        let event = match self.try_run_inline(event) {
-            InlineResult::Responded(answer) => return Ok(answer),
-            InlineResult::Pending(answered) => return answered.await.map_err(|_| MachineStopped),
-            InlineResult::Busy(event) => event,
+    pub(crate) async fn send(&self, event: M::Event) -> Result<M::Response, SendError> {
+        let reply = match self.try_run_inline(event) {
+            InlineResult::Replied(reply) => Ok(reply),
+            InlineResult::Pending(replied) => replied.await,
+            InlineResult::Busy(event) => {
+                let (reply_sender, replied) = oneshot::channel();
+                let request = QueuedEvent {
+                    event,
+                    reply_sender,
+                };
+                let queued = self.queue.send(request).await;
+                queued.map_err(|_| SendError::Stopped)?;
+                replied.await
+            }
         };
-        let (answer, answered) = oneshot::channel();
-        let request = QueuedEvent {
-            event,
-            response_sender: answer,
-        };
-        self.queue.send(request).await.map_err(|_| MachineStopped)?;
-        answered.await.map_err(|_| MachineStopped)
+        reply
+            .map_err(|_| SendError::Stopped)?
+            .map_err(SendError::Refused)
     }
 
     /// Runs the state machine on this thread only if no earlier event is queued.
@@ -100,9 +115,19 @@ impl<M: Machine> Handle<M> {
     }
 }
 
+/// A handle that does not keep the state machine running.
 pub(crate) struct WeakHandle<M: Machine> {
     queue: mpsc::WeakSender<QueuedEvent<M>>,
     machine: Weak<dyn InlineRunner<M>>,
+}
+
+impl<M: Machine> Clone for WeakHandle<M> {
+    fn clone(&self) -> Self {
+        Self {
+            queue: self.queue.clone(),
+            machine: self.machine.clone(),
+        }
+    }
 }
 
 impl<M: Machine> WeakHandle<M> {

@@ -3,6 +3,8 @@
 use std::future::Future;
 use std::pin::Pin;
 
+use crate::protocol::error::ErrorCode;
+
 /// Completes when the appended records are committed, or fails when they can no longer be.
 pub(crate) type CommitFuture = Pin<Box<dyn Future<Output = Result<(), LeadershipLost>> + Send>>;
 
@@ -19,14 +21,28 @@ pub(crate) trait Journal: Send {
     fn try_append(
         &mut self,
         records: &[Self::Record],
-    ) -> Option<Result<CommitFuture, LeadershipLost>>;
+        is_divisible: bool,
+    ) -> Option<Result<usize, NotAppended>>;
 
-    /// Appends records as one atomic batch. On an error nothing was written and this node no longer
-    /// leads the log, so the caller must drop the state machine.
+    /// Appends records as one batch and returns their number. If `is_divisible` is true and they do
+    /// not fit into a batch, only the first of them are appended, and at least one.
     fn append(
         &mut self,
         records: &[Self::Record],
-    ) -> impl Future<Output = Result<CommitFuture, LeadershipLost>> + Send;
+        is_divisible: bool,
+    ) -> impl Future<Output = Result<usize, NotAppended>> + Send;
+
+    /// Returns a future for the commit of all records that were appended before this call.
+    fn committed(&mut self) -> CommitFuture;
+}
+
+/// Why records were not appended. The log is unchanged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NotAppended {
+    /// The log refuses these records, or all records for now. The caller gets this error.
+    Refused(ErrorCode),
+    /// The state machine must be dropped.
+    LeadershipLost,
 }
 
 /// This node no longer leads the log. Records that were not committed may be lost.

@@ -7,8 +7,9 @@
 //! - `testkit`: runs a state machine in tests, with a simulated clock.
 //!
 //! A state machine keeps durable state, which only `replay` changes, and transient state such as
-//! timers and waiting requests. Its handlers read both and return the records to append. A failed
-//! append or a lost leadership discards the whole state machine.
+//! timers and waiting requests. Its handlers read both and return the records to append. The records
+//! are replayed once they are appended. If the log refuses them, nothing has changed, and only the
+//! caller gets an error. If this node no longer leads the log, the whole state machine is discarded.
 
 pub(crate) mod driver;
 pub(crate) mod handle;
@@ -19,12 +20,14 @@ pub(crate) mod testkit;
 
 use std::time::Instant;
 
+use crate::protocol::error::ErrorCode;
+
 /// Identifies a request that waits for its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct RequestId(pub(crate) u64);
 
 /// A replicated state machine. It handles one event at a time.
-pub(crate) trait Machine: Sized {
+pub(crate) trait Machine: Sized + 'static {
     /// An event that the state machine handles, usually a request.
     type Event;
     /// A record that the state machine appends. Replaying the same records in the same order always
@@ -43,8 +46,8 @@ pub(crate) trait Machine: Sized {
     /// The next time at which `expire_timers` must be called.
     fn next_deadline(&self) -> Option<Instant>;
 
-    /// Handles all timers that are due.
-    fn expire_timers(&mut self, now: Now) -> Outcome<Self>;
+    /// Handles the first timer that is due.
+    fn expire_timer(&mut self, now: Now) -> Outcome<Self>;
 }
 
 /// The current time and log end offset that a handler may use.
@@ -60,20 +63,49 @@ pub(crate) struct Now {
 
 /// The result of handling one event.
 pub(crate) struct Outcome<M: Machine> {
-    /// Records to append as one atomic batch and then to replay.
+    /// Records to append as one batch and then to replay.
     pub(crate) records: Vec<M::Record>,
-    /// Responses to send once these records and all earlier ones are committed.
+    /// Whether the records may be split into several batches if they do not fit into one. After a
+    /// crash or an error, only the first of them may be left.
+    pub(crate) is_divisible: bool,
+    /// Responses to send once these records and all earlier ones are committed. If the append is
+    /// refused, the caller gets its error instead.
     pub(crate) responses: Vec<(RequestId, M::Response)>,
-    /// Effects to run once these records and all earlier ones are committed.
+    /// Responses that depend on no record. They are sent at once.
+    pub(crate) immediate_responses: Vec<(RequestId, M::Response)>,
+    /// Effects to run once these records and all earlier ones are committed. They do not run if the
+    /// append is refused.
     pub(crate) effects: Vec<M::Effect>,
+    /// Changes of the transient state that depend on the append.
+    pub(crate) after_append: Vec<AfterAppend<M>>,
 }
+
+/// Runs after the records of an outcome were appended and replayed, or after their append was
+/// refused, and before the next event is handled.
+pub(crate) type AfterAppend<M> =
+    Box<dyn FnOnce(&mut M, Now, Result<(), ErrorCode>) -> Outcome<M> + Send>;
 
 impl<M: Machine> Default for Outcome<M> {
     fn default() -> Self {
         Self {
             records: Vec::new(),
+            is_divisible: false,
             responses: Vec::new(),
+            immediate_responses: Vec::new(),
             effects: Vec::new(),
+            after_append: Vec::new(),
         }
+    }
+}
+
+impl<M: Machine> Outcome<M> {
+    /// Adds the outcome of a later step of the same event.
+    fn merge(&mut self, later: Self) {
+        self.records.extend(later.records);
+        self.is_divisible &= later.is_divisible;
+        self.responses.extend(later.responses);
+        self.immediate_responses.extend(later.immediate_responses);
+        self.effects.extend(later.effects);
+        self.after_append.extend(later.after_append);
     }
 }

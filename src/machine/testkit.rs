@@ -9,6 +9,7 @@ use std::fmt::Debug;
 use std::time::{Duration, Instant};
 
 use super::{Machine, Now, Outcome, RequestId};
+use crate::protocol::error::ErrorCode;
 
 /// A state machine whose durable state can be compared and rebuilt from its records.
 pub(crate) trait ReplayableMachine: Machine {
@@ -30,6 +31,10 @@ pub(crate) struct Scenario<M: Machine> {
     effects: Vec<M::Effect>,
     log: Vec<M::Record>,
     records_returned: usize,
+    /// The error with which the log refuses all appends.
+    refusal: Option<ErrorCode>,
+    /// The requests whose records were refused, with the error.
+    refused: HashMap<RequestId, ErrorCode>,
 }
 
 impl<M: Machine> Scenario<M> {
@@ -50,15 +55,28 @@ impl<M: Machine> Scenario<M> {
             effects: Vec::new(),
             log: Vec::new(),
             records_returned: 0,
+            refusal: None,
+            refused: HashMap::new(),
         }
+    }
+
+    /// Makes the log refuse all appends with this error, or accept them again.
+    pub(crate) fn refuses_appends(&mut self, error: Option<ErrorCode>) {
+        self.refusal = error;
+    }
+
+    /// Returns the error with which the records of a request were refused.
+    pub(crate) fn refusal_of(&mut self, request_id: RequestId) -> Option<ErrorCode> {
+        self.refused.remove(&request_id)
     }
 
     /// Appends records that no event led to, such as bootstrap records.
     pub(crate) fn appends(&mut self, records: Vec<M::Record>) {
-        self.apply_outcome(Outcome {
+        let outcome = Outcome {
             records,
             ..Outcome::default()
-        });
+        };
+        self.apply_outcome(None, outcome);
     }
 
     /// Handles an event and returns its request id, under which the response is stored.
@@ -66,7 +84,7 @@ impl<M: Machine> Scenario<M> {
         let request_id = RequestId(self.next_request_id);
         self.next_request_id += 1;
         let outcome = self.machine.handle(self.now, request_id, event);
-        self.apply_outcome(outcome);
+        self.apply_outcome(Some(request_id), outcome);
         request_id
     }
 
@@ -95,8 +113,8 @@ impl<M: Machine> Scenario<M> {
         let end = self.now.instant + span;
         while let Some(at) = self.machine.next_deadline().filter(|at| *at <= end) {
             self.advance_to(at);
-            let outcome = self.machine.expire_timers(self.now);
-            self.apply_outcome(outcome);
+            let outcome = self.machine.expire_timer(self.now);
+            self.apply_outcome(None, outcome);
         }
         self.advance_to(end);
     }
@@ -122,16 +140,28 @@ impl<M: Machine> Scenario<M> {
         self.now.instant = self.now.instant.max(at);
     }
 
-    fn apply_outcome(&mut self, outcome: Outcome<M>) {
-        for record in outcome.records {
-            self.machine.replay(&record);
-            self.log.push(record);
-            self.now.end_offset += 1;
+    fn apply_outcome(&mut self, caller: Option<RequestId>, outcome: Outcome<M>) {
+        let refusal = self.refusal.filter(|_| !outcome.records.is_empty());
+        if let (Some(code), Some(caller)) = (refusal, caller) {
+            self.refused.insert(caller, code);
         }
-        for (request_id, response) in outcome.responses {
+        if refusal.is_none() {
+            for record in outcome.records {
+                self.machine.replay(&record);
+                self.log.push(record);
+                self.now.end_offset += 1;
+            }
+            self.effects.extend(outcome.effects);
+        }
+        let responses = outcome.responses.into_iter();
+        let responses = responses.filter(|(to, _)| refusal.is_none() || Some(*to) != caller);
+        for (request_id, response) in outcome.immediate_responses.into_iter().chain(responses) {
             let before = self.responses.insert(request_id, response);
             assert!(before.is_none(), "{request_id:?} got two responses");
         }
-        self.effects.extend(outcome.effects);
+        for step in outcome.after_append {
+            let next = step(&mut self.machine, self.now, refusal.map_or(Ok(()), Err));
+            self.apply_outcome(caller, next);
+        }
     }
 }

@@ -35,6 +35,28 @@ impl MetadataVersion {
     /// The newest level of Kafka 4.1 (4.1-IV1).
     pub(crate) const NEWEST: Self = Self(27);
 
+    /// The version of Fetch between brokers (MetadataVersion.fetchRequestVersion).
+    pub(crate) fn fetch_version(self) -> i16 {
+        match self.0 {
+            27.. => 18,
+            21..27 => 17,
+            19..21 => 16,
+            10..19 => 15,
+            9 => 14,
+            _ => 13,
+        }
+    }
+
+    /// The version of ListOffsets between brokers (MetadataVersion.listOffsetRequestVersion).
+    pub(crate) fn list_offsets_version(self) -> i16 {
+        match self.0 {
+            25.. => 10,
+            21..25 => 9,
+            9..21 => 8,
+            _ => 7,
+        }
+    }
+
     /// Returns whether a downgrade to a lower level can lose metadata.
     pub(crate) fn loses_metadata_at(self, lower: Self) -> bool {
         CHANGES

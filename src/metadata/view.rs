@@ -36,7 +36,6 @@ impl MetadataImage {
     }
 
     /// Returns whether a broker is registered and not fenced.
-    #[cfg(test)]
     pub(crate) fn is_alive(&self, id: NodeId) -> bool {
         self.brokers.registration(id).is_some_and(|b| !b.fenced)
     }
@@ -60,7 +59,6 @@ impl MetadataImage {
     }
 
     /// The address of an unfenced broker on this listener.
-    #[cfg(test)]
     pub(crate) fn alive_node<'a>(
         &'a self,
         id: NodeId,

@@ -15,18 +15,20 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use socket2::SockRef;
-use tokio::net::TcpStream;
 use tracing::{debug, warn};
 
 use super::budget::{RequestBudget, ReservedBytes};
 use super::connections::ConnectionGuard;
-use super::{CloseConnection, EncodedReply, Service, buffers, writer};
+use super::handshake::{self, HandshakeError};
+use super::transport::Transport;
+use super::{CloseConnection, EncodedReply, Service, buffers};
+use crate::os::clock;
+use crate::os::net::TcpStream;
 use crate::os::tasks::Tasks;
-use crate::os::{clock, socket};
 use crate::protocol::chunk::{Chunk, Chunks};
-use crate::protocol::frame::FrameBuffer;
+use crate::protocol::frame::{BadFrame, FrameBuffer};
 use crate::security::session::Session;
+use crate::security::tls::ListenerTls;
 
 /// No further request of a connection is executed while this many bytes of responses are unsent.
 /// Without this limit, many small requests could fill the memory with large responses.
@@ -60,7 +62,22 @@ impl From<CloseConnection> for EndReason {
 
 impl From<io::Error> for EndReason {
     fn from(error: io::Error) -> Self {
-        Self::Disconnected(Some(error))
+        match error.downcast::<rustls::Error>() {
+            Ok(tls) => CloseConnection::new(handshake::describe(&tls)).into(),
+            Err(error) => Self::Disconnected(Some(error)),
+        }
+    }
+}
+
+impl From<HandshakeError> for EndReason {
+    fn from(error: HandshakeError) -> Self {
+        match error {
+            // Probes that only connect are no reason for a warning.
+            HandshakeError::Disconnected(source) => Self::Disconnected(source),
+            HandshakeError::TimedOut | HandshakeError::NotTls | HandshakeError::Tls(_) => {
+                CloseConnection::new(error.to_string()).into()
+            }
+        }
     }
 }
 
@@ -70,6 +87,8 @@ pub(super) struct ListenerContext<S> {
     pub(super) budget: Arc<RequestBudget>,
     pub(super) queued_responses_max: usize,
     pub(super) tasks: Tasks,
+    /// The settings of a listener with TLS.
+    pub(super) tls: Option<Arc<ListenerTls>>,
 }
 
 /// Serves a connection until it ends, and logs the reason.
@@ -80,6 +99,7 @@ pub(super) async fn serve_connection<S: Service>(
 ) {
     let mut connection = Connection {
         guard,
+        transport: Transport::Plain,
         session,
         context,
         frames: FrameBuffer::default(),
@@ -88,12 +108,16 @@ pub(super) async fn serve_connection<S: Service>(
         responses: VecDeque::new(),
         unsent_bytes: 0,
     };
+    if connection.context.tls.is_some() && !Box::pin(connection.start_tls()).await {
+        return;
+    }
     loop {
         if let Err(end) = connection.process_events().await {
             log_end(&connection.session, &end);
             if connection.owes_responses() {
                 Box::pin(connection.send_queued_responses(end)).await;
             }
+            connection.transport.announce_end(connection.guard.stream());
             return;
         }
     }
@@ -120,6 +144,7 @@ fn log_end(session: &Session, end: &EndReason) {
 
 struct Connection<S> {
     guard: ConnectionGuard,
+    transport: Transport,
     session: Arc<Session>,
     context: Arc<ListenerContext<S>>,
     frames: FrameBuffer,
@@ -147,6 +172,38 @@ enum NextFrame {
 }
 
 impl<S: Service> Connection<S> {
+    /// Performs the TLS handshake, which identifies the client. Returns whether it has succeeded.
+    async fn start_tls(&mut self) -> bool {
+        let Err(end) = self.accept_tls().await else {
+            return true;
+        };
+        log_end(&self.session, &end);
+        if matches!(end, EndReason::ClosedByServer(_)) {
+            // The client may have sent requests already, and would lose the alert.
+            self.transport.announce_end(self.guard.stream());
+            close_after_client(self.guard.stream(), &self.context.tasks).await;
+        }
+        false
+    }
+
+    async fn accept_tls(&mut self) -> Result<(), EndReason> {
+        let Some(listener) = &self.context.tls else {
+            return Ok(());
+        };
+        let accepted = tokio::select! {
+            biased;
+            accepted = handshake::accept(self.guard.stream(), listener.server_config()) => accepted?,
+            () = self.context.tasks.stopped() => return Err(EndReason::ServerStopped),
+        };
+        let principal = listener.principal(accepted.client_certificates());
+        self.transport = Transport::Tls(Box::new(accepted));
+        self.session = Arc::new(Session {
+            principal: principal.map_err(|error| CloseConnection::new(error.to_string()))?,
+            ..Session::clone(&self.session)
+        });
+        Ok(())
+    }
+
     /// Executes the requests that have arrived and sends ready responses. If there were none, waits
     /// for the next event: input, a finished response, free budget or the node's stop.
     async fn process_events(&mut self) -> Result<(), EndReason> {
@@ -171,6 +228,9 @@ impl<S: Service> Connection<S> {
         if self.responses.is_empty() {
             self.responses.shrink_to(0);
         }
+        if self.session.read_pause.is_set() && !self.owes_responses() {
+            return Box::pin(self.pause_reading()).await;
+        }
         if refused {
             release_buffer(&mut self.frames);
             return Box::pin(self.wait_for_budget()).await;
@@ -183,7 +243,7 @@ impl<S: Service> Connection<S> {
         let size = self
             .frames
             .next_frame_size(service.frame_limit())
-            .map_err(|bad| CloseConnection::new(bad.to_string()))?;
+            .map_err(refuse_frame)?;
         let Some(size) = size else {
             return Ok(NextFrame::Incomplete);
         };
@@ -235,6 +295,7 @@ impl<S: Service> Connection<S> {
     /// Whether the next request may be executed while earlier responses are pending.
     fn may_execute_next(&self) -> bool {
         self.executing.is_none()
+            && !self.session.read_pause.is_set()
             && self.responses.len() < self.context.queued_responses_max
             && self.unsent_bytes < UNSENT_BYTES_MAX
             && !matches!(
@@ -269,12 +330,29 @@ impl<S: Service> Connection<S> {
         if chunks.is_empty() {
             return Ok(false);
         }
-        if !writer::try_write(self.guard.stream(), &mut chunks)? {
-            let write = write_until_stopped(&self.guard, chunks, &self.context.tasks);
-            Box::pin(write).await?;
+        if !self.transport.try_write(self.guard.stream(), &mut chunks)? {
+            Box::pin(self.write_until_stopped(chunks)).await?;
         }
         self.guard.record_activity();
         Ok(true)
+    }
+
+    /// Sends all chunks, however slowly the client reads. Once the node stops, the client has only
+    /// [`FINAL_WRITE_TIMEOUT`] left.
+    async fn write_until_stopped(&mut self, mut chunks: Chunks) -> Result<(), EndReason> {
+        let (guard, tasks) = (&self.guard, &self.context.tasks);
+        let stop_timeout = async {
+            tasks.stopped().await;
+            clock::sleep(FINAL_WRITE_TIMEOUT).await;
+        };
+        let progress = || guard.record_activity();
+        tokio::select! {
+            biased;
+            written = self.transport.write_all(guard.stream(), &mut chunks, &progress) => {
+                Ok(written?)
+            }
+            () = stop_timeout => Err(EndReason::ServerStopped),
+        }
     }
 
     async fn wait_for_event(&mut self, stopping: bool) -> Result<(), EndReason> {
@@ -288,7 +366,11 @@ impl<S: Service> Connection<S> {
                 set_ready(&mut self.responses, response)?
             }
             reply = executed(&mut self.executing) => self.queue_reply(reply?),
-            read = read_available(self.guard.stream(), &mut self.frames), if may_read => {
+            read = read_available(
+                self.guard.stream(),
+                &mut self.transport,
+                &mut self.frames,
+            ), if may_read => {
                 if read? == 0 {
                     return Err(EndReason::Disconnected(None));
                 }
@@ -308,6 +390,17 @@ impl<S: Service> Connection<S> {
             }
             () = self.context.budget.wait_for_free_bytes() => {}
             () = self.context.tasks.stopped() => {}
+        }
+        Ok(())
+    }
+
+    /// Reads nothing while the client is throttled. Its requests wait in the socket, as in Kafka.
+    async fn pause_reading(&mut self) -> Result<(), EndReason> {
+        release_buffer(&mut self.frames);
+        tokio::select! {
+            biased;
+            () = self.context.tasks.stopped() => {}
+            () = clock::sleep(self.session.read_pause.take()) => {}
         }
         Ok(())
     }
@@ -346,7 +439,21 @@ impl<S: Service> Connection<S> {
             }
         }
         if is_refused {
+            self.transport.announce_end(self.guard.stream());
             close_after_client(self.guard.stream(), &self.context.tasks).await;
+        }
+    }
+}
+
+/// The reason to close a connection after an invalid frame.
+fn refuse_frame(bad: BadFrame) -> CloseConnection {
+    match bad {
+        // The size is the beginning of a TLS record: a handshake (22) of version 3.x.
+        BadFrame::TooLarge { size, .. } if size >> 16 == 0x1603 => {
+            CloseConnection::new("the client uses TLS, but this listener does not")
+        }
+        BadFrame::TooLarge { .. } | BadFrame::NotPositive(_) => {
+            CloseConnection::new(bad.to_string())
         }
     }
 }
@@ -360,7 +467,7 @@ fn push_small_responses(chunks: &mut Chunks, small_responses: &mut BytesMut) {
 /// Shuts down the sending half of a socket, then discards input until the client closes too. To
 /// close a socket with unread input would reset the connection and lose unsent responses.
 async fn close_after_client(stream: &TcpStream, tasks: &Tasks) {
-    if SockRef::from(stream).shutdown(Shutdown::Write).is_err() {
+    if stream.shut_down(Shutdown::Write).is_err() {
         return;
     }
     let mut unread = vec![0; 16 << 10];
@@ -377,25 +484,6 @@ async fn close_after_client(stream: &TcpStream, tasks: &Tasks) {
         () = discard => {}
         () = clock::sleep(FINAL_WRITE_TIMEOUT) => {}
         () = tasks.stopped() => {}
-    }
-}
-
-/// Sends all chunks, however slowly the client reads. Once the node stops, the client has only
-/// [`FINAL_WRITE_TIMEOUT`] left.
-async fn write_until_stopped(
-    guard: &ConnectionGuard,
-    mut chunks: Chunks,
-    tasks: &Tasks,
-) -> Result<(), EndReason> {
-    let stop_timeout = async {
-        tasks.stopped().await;
-        clock::sleep(FINAL_WRITE_TIMEOUT).await;
-    };
-    let progress = || guard.record_activity();
-    tokio::select! {
-        biased;
-        written = writer::write_all(guard.stream(), &mut chunks, &progress) => Ok(written?),
-        () = stop_timeout => Err(EndReason::ServerStopped),
     }
 }
 
@@ -439,20 +527,26 @@ fn set_ready(
     }
 }
 
-/// Reads available bytes from the socket; returns their number, 0 at the end of the stream. The
-/// connection holds no read buffer while it waits for input.
-async fn read_available(stream: &TcpStream, frames: &mut FrameBuffer) -> io::Result<usize> {
+/// Reads available bytes; returns their number, 0 at the end of the stream. The connection holds no
+/// read buffer while it waits for input.
+async fn read_available(
+    stream: &TcpStream,
+    transport: &mut Transport,
+    frames: &mut FrameBuffer,
+) -> io::Result<usize> {
     poll_fn(|cx| {
         loop {
-            let Poll::Ready(ready) = stream.poll_read_ready(cx) else {
-                release_buffer(frames);
-                return Poll::Pending;
-            };
-            ready?;
+            if !transport.has_received_data() {
+                let Poll::Ready(ready) = stream.poll_read_ready(cx) else {
+                    release_buffer(frames);
+                    return Poll::Pending;
+                };
+                ready?;
+            }
             if frames.needs_larger_buffer() {
                 frames.replace_buffer(buffers::take_read_buffer());
             }
-            match socket::try_receive(stream, &mut frames.writable_space()) {
+            match transport.try_receive(stream, &mut frames.writable_space()) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 read => return Poll::Ready(read),
             }
@@ -469,7 +563,7 @@ fn release_buffer(frames: &mut FrameBuffer) {
 
 #[cfg(test)]
 #[path = "connection_test.rs"]
-mod tests;
+pub(super) mod tests;
 
 /// The bytes that a response occupies in memory; slices of files occupy none.
 fn bytes_in_memory(chunks: &Chunks) -> usize {

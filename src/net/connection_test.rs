@@ -5,11 +5,16 @@ use super::*;
 use crate::net::connections::{AcceptingListener, Connections};
 use crate::net::limits::ConnectionLimits;
 use crate::os::net::connected_sockets;
+use crate::security::principal::Principal;
+use crate::security::quota::ReadPause;
 use crate::security::session::ListenerKind;
 
 /// A test service that returns each frame as its response: "later" after 50 ms, "never" not at all.
 /// The frame "close" closes the connection. The handler of "wait" waits 50 ms before it replies.
-struct EchoService;
+/// After "slow", the client is throttled for [`THROTTLE_TIME`].
+pub(in crate::net) struct EchoService;
+
+const THROTTLE_TIME: Duration = Duration::from_secs(3600);
 
 impl Service for EchoService {
     fn frame_limit(&self) -> usize {
@@ -18,7 +23,7 @@ impl Service for EchoService {
 
     fn call(
         &self,
-        _: &Arc<Session>,
+        session: &Arc<Session>,
         frame: Bytes,
     ) -> BoxFuture<'static, Result<EncodedReply, CloseConnection>> {
         let later = |answer| EncodedReply::Pending {
@@ -30,6 +35,10 @@ impl Service for EchoService {
                 clock::sleep(Duration::from_millis(50)).await;
                 Ok(EncodedReply::Now(vec![Chunk::Bytes(frame)]))
             });
+        }
+        if frame == "slow" {
+            let millis = THROTTLE_TIME.as_millis().try_into().unwrap();
+            session.read_pause.set_ms(millis);
         }
         let reply = match &frame[..] {
             b"close" => Err(CloseConnection::new("it was asked for")),
@@ -44,7 +53,7 @@ impl Service for EchoService {
     }
 }
 
-fn encode_frames(frames: &[&str]) -> Vec<u8> {
+pub(in crate::net) fn encode_frames(frames: &[&str]) -> Vec<u8> {
     let frames = frames.iter().map(|frame| {
         let size = u32::try_from(frame.len()).unwrap().to_be_bytes();
         [&size[..], frame.as_bytes()].concat()
@@ -70,7 +79,9 @@ async fn responses_to(sent: &[&str], ends_sending: bool) -> String {
     tokio::join!(serve_connection(guard, session, listener_context()), talk).1
 }
 
-async fn register_connection(stream: TcpStream) -> (ConnectionGuard, Arc<Session>) {
+pub(in crate::net) async fn register_connection(
+    stream: TcpStream,
+) -> (ConnectionGuard, Arc<Session>) {
     let config = crate::config::BrokerConfig::from_properties(&[]).unwrap().0;
     let limits = ConnectionLimits::read_options(&config, "PLAINTEXT").await;
     let listener: Arc<str> = "PLAINTEXT".into();
@@ -90,16 +101,20 @@ async fn register_connection(stream: TcpStream) -> (ConnectionGuard, Arc<Session
         kind,
         peer,
         local,
+        principal: Principal::ANONYMOUS,
+        read_pause: ReadPause::default(),
+        end: Default::default(),
     };
     (guard, Arc::new(session))
 }
 
-fn listener_context() -> Arc<ListenerContext<EchoService>> {
+pub(in crate::net) fn listener_context() -> Arc<ListenerContext<EchoService>> {
     Arc::new(ListenerContext {
         service: Arc::new(EchoService),
         budget: RequestBudget::new(-1, 500),
         queued_responses_max: 64,
         tasks: Tasks::new(),
+        tls: None,
     })
 }
 
@@ -192,4 +207,34 @@ async fn pending_responses_of_a_half_closed_connection_time_out() {
         waited >= PENDING_RESPONSE_TIMEOUT && waited < 2 * PENDING_RESPONSE_TIMEOUT,
         "{waited:?}"
     );
+}
+
+/// The clock of tokio is paused: it jumps ahead whenever all tasks wait for a timer.
+#[tokio::test(start_paused = true)]
+async fn a_throttled_connection_reads_on_after_the_throttle_time() {
+    let start = clock::now();
+    assert_eq!(responses_to(&["one", "slow"], true).await, "oneslow");
+    assert_eq!(responses_to(&["slow", "next"], true).await, "slownext");
+    let waited = clock::now() - start;
+    assert!(waited >= THROTTLE_TIME, "{waited:?}");
+}
+
+#[tokio::test]
+async fn only_the_connection_of_the_throttled_client_pauses() {
+    let (mut client, server) = connected_sockets().await;
+    let (guard, session) = register_connection(server).await;
+    let talk = async {
+        let frames = encode_frames(&["slow", "next"]);
+        client.write_all(&frames).await.unwrap();
+        let mut response = [0; 4];
+        client.read_exact(&mut response).await.unwrap();
+        assert_eq!(&response, b"slow");
+        // This connection is served while the other one pauses.
+        assert_eq!(responses_to(&["one", "two"], true).await, "onetwo");
+        assert!(client.try_read(&mut response).is_err());
+    };
+    tokio::select! {
+        () = serve_connection(guard, session, listener_context()) => panic!("it ended"),
+        () = talk => {}
+    }
 }

@@ -11,8 +11,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use socket2::SockRef;
-use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 use tracing::{debug, warn};
@@ -20,6 +18,7 @@ use tracing::{debug, warn};
 use super::limits::ConnectionLimits;
 use crate::base::rate::Rate;
 use crate::os::clock;
+use crate::os::net::TcpStream;
 use crate::os::tasks::Tasks;
 
 /// The longest time that a new connection is delayed to keep within the creation rate.
@@ -272,7 +271,7 @@ impl OpenConnection {
             false => Shutdown::Read,
         };
         // Shutting down fails if the socket is closed already, which does not matter.
-        let _ = SockRef::from(&self.stream).shutdown(half);
+        let _ = self.stream.shut_down(half);
     }
 }
 

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::{TcpListener, TcpStream};
 use tracing::{debug, info, warn};
 
 use super::Service;
@@ -14,10 +13,13 @@ use super::connection::{self, ListenerContext};
 use super::connections::{AcceptingListener, Connections};
 use super::limits::ConnectionLimits;
 use crate::config::options::{EffectiveOptions, Options};
-use crate::os::net::SocketOptions;
+use crate::os::net::{SocketOptions, TcpListener, TcpStream};
 use crate::os::tasks::{Tasks, WorkerPool};
 use crate::os::{clock, net};
+use crate::security::principal::Principal;
+use crate::security::quota::ReadPause;
 use crate::security::session::{ListenerKind, Session};
+use crate::security::tls::ListenerTls;
 
 /// The pause after a failed accept(2), for example when the process has no free file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -74,8 +76,14 @@ impl Listener {
         self.address
     }
 
-    /// Starts a task that accepts connections until the node stops.
-    pub(crate) fn serve<S: Service>(self, service: Arc<S>, group: ListenerGroup, tasks: &Tasks) {
+    /// Starts a task that accepts connections until the node stops. With `tls`, clients must use TLS.
+    pub(crate) fn serve<S: Service>(
+        self,
+        service: Arc<S>,
+        group: ListenerGroup,
+        tls: Option<Arc<ListenerTls>>,
+        tasks: &Tasks,
+    ) {
         let stop_signal = tasks.clone();
         let acceptor = Acceptor {
             is_protected: group.protected_listener.as_deref() == Some(&*self.name),
@@ -84,6 +92,7 @@ impl Listener {
                 budget: group.budget.clone(),
                 queued_responses_max: group.queued_responses_max,
                 tasks: stop_signal.clone(),
+                tls,
             }),
             listener: self,
             group,
@@ -175,11 +184,8 @@ impl<S: Service> Acceptor<S> {
         let listener = &self.listener.name;
         let slot = self.group.workers.reserve_slot();
         let prepared = stream
-            .set_nodelay(true)
-            .and_then(|()| Ok((stream.local_addr()?, stream.into_std()?)))
-            .and_then(|(local, stream)| {
-                Ok((local, slot.run_in_runtime(|| TcpStream::from_std(stream))?))
-            });
+            .move_to_worker(&slot)
+            .and_then(|stream| Ok((stream.local_addr()?, stream)));
         let (local, stream) = match prepared {
             Ok(prepared) => prepared,
             Err(error) => {
@@ -202,6 +208,9 @@ impl<S: Service> Acceptor<S> {
             kind: self.listener.kind,
             peer,
             local,
+            principal: Principal::ANONYMOUS,
+            read_pause: ReadPause::default(),
+            end: Default::default(),
         });
         let run = connection::serve_connection(guard, session, self.context.clone());
         self.context.tasks.spawn_on_worker(slot, "connection", run);

@@ -4,9 +4,8 @@
 use std::cell::RefCell;
 use std::io::{self, IoSlice};
 
-use tokio::net::TcpStream;
-
 use super::writer::IMMEDIATE_CHUNKS_MAX;
+use crate::os::net::TcpStream;
 use crate::os::{page_cache, socket};
 use crate::protocol::chunk::{Chunk, FileSlice};
 

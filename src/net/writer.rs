@@ -4,9 +4,9 @@
 use std::io::{self, IoSlice};
 
 use bytes::{Buf, Bytes};
-use tokio::net::TcpStream;
 
 use super::send;
+use crate::os::net::TcpStream;
 use crate::os::{page_cache, socket, tasks};
 use crate::protocol::chunk::{Chunk, Chunks, FileSlice};
 
@@ -15,7 +15,7 @@ const SENDFILE_BYTES_MAX: usize = 1 << 20;
 
 /// The most bytes of a file that are read from disk at once. Smaller than for cached data, so that
 /// a consumer of old records does not delay the other connections of its thread.
-const DISK_READ_BYTES_MAX: usize = 128 << 10;
+pub(super) const DISK_READ_BYTES_MAX: usize = 128 << 10;
 
 /// The most chunks in one vectored write.
 const VECTORED_CHUNKS_MAX: usize = 64;
@@ -26,7 +26,7 @@ pub(super) const IMMEDIATE_CHUNKS_MAX: usize = 8;
 /// Sends a few chunks without waiting for the socket or the disk; returns whether all were sent.
 /// The rest stays in `chunks`, for [`write_all`]. So do long file slices, since [`write_all`] lets
 /// other connections run between their parts.
-pub(crate) fn try_write(stream: &TcpStream, chunks: &mut Chunks) -> io::Result<bool> {
+pub(super) fn try_write(stream: &TcpStream, chunks: &mut Chunks) -> io::Result<bool> {
     let in_files = chunks.iter().map(|chunk| match chunk {
         Chunk::Bytes(_) => 0,
         Chunk::File(slice) => slice.len,
@@ -47,10 +47,10 @@ pub(crate) fn try_write(stream: &TcpStream, chunks: &mut Chunks) -> io::Result<b
 }
 
 /// A callback for each successful write to the socket.
-pub(crate) type OnProgress<'a> = &'a (dyn Fn() + Sync);
+pub(super) type OnProgress<'a> = &'a (dyn Fn() + Sync);
 
 /// Sends all chunks in order and leaves `chunks` empty.
-pub(crate) async fn write_all(
+pub(super) async fn write_all(
     stream: &TcpStream,
     chunks: &mut Chunks,
     progress: OnProgress<'_>,
@@ -136,7 +136,7 @@ async fn write_file_slice(
 
 /// Whether a client is reading a long range that is not in the page cache. The slice itself may be
 /// cached by the kernel's read-ahead, so the bytes after it are checked.
-fn is_long_uncached_read(slice: &FileSlice) -> bool {
+pub(super) fn is_long_uncached_read(slice: &FileSlice) -> bool {
     let end = slice.position + slice.len as u64;
     slice.len >= DISK_READ_BYTES_MAX && !page_cache::is_cached_beyond_read_ahead(&slice.file, end)
 }
@@ -147,19 +147,24 @@ async fn write_from_disk(
     slice: FileSlice,
     progress: OnProgress<'_>,
 ) -> io::Result<usize> {
-    let len = slice.len;
+    let bytes = read_from_disk(slice).await?;
+    let len = bytes.len();
+    write_leading_bytes(stream, &[Chunk::Bytes(bytes)], progress).await?;
+    Ok(len)
+}
+
+/// Reads a file slice on the blocking thread pool.
+pub(super) async fn read_from_disk(slice: FileSlice) -> io::Result<Bytes> {
     let read = tasks::spawn_blocking(move || -> io::Result<Bytes> {
         let mut buffer = vec![0; slice.len];
         slice.file.read_exact_at(&mut buffer, slice.position)?;
         Ok(buffer.into())
     });
-    let bytes = read.await.map_err(io::Error::other)??;
-    write_leading_bytes(stream, &[Chunk::Bytes(bytes)], progress).await?;
-    Ok(len)
+    read.await.map_err(io::Error::other)?
 }
 
 /// Removes the first `sent` bytes from `chunks`.
-fn remove_sent(chunks: &mut Chunks, mut sent: usize) {
+pub(super) fn remove_sent(chunks: &mut Chunks, mut sent: usize) {
     let mut sent_chunks = 0;
     for chunk in chunks.iter_mut() {
         if sent < chunk.len() {
@@ -298,6 +303,10 @@ mod tests {
     async fn cached_slices_of_every_size_are_written_without_waiting() {
         let dir = TempDir::new();
         let (file, content) = log_file(&dir);
+        // On tmpfs, which lacks RWF_NOWAIT, no small slice counts as cached.
+        if !page_cache::read_if_cached(&file, 0, &mut [0]) {
+            return;
+        }
         for len in [1, 5000, 32 << 10, 33 << 10, 100_000] {
             let slice = |position| Chunk::File(file_slice(&file, position, len));
             let mut chunks = vec![bytes(b"head"), slice(7), bytes(b"middle")];

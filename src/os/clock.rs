@@ -2,12 +2,19 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+#[cfg(test)]
+use super::sim;
+
 /// The wall clock in milliseconds since 1970. The value may jump; deadlines use [`now`].
 #[expect(
     clippy::disallowed_methods,
     reason = "all other code reads the time here"
 )]
 pub(crate) fn wall_ms() -> i64 {
+    #[cfg(test)]
+    if let Some(now_ms) = sim::host::wall_ms() {
+        return now_ms;
+    }
     let since = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
@@ -35,5 +42,7 @@ pub(crate) async fn sleep(duration: Duration) {
     reason = "all other code sleeps through this module"
 )]
 pub(crate) fn block_thread(duration: Duration) {
+    #[cfg(test)]
+    assert!(!sim::is_active(), "a simulation has only one thread");
     std::thread::sleep(duration);
 }

@@ -4,15 +4,15 @@
 
 use std::cell::Cell;
 use std::fs;
-use std::io::{self, IoSlice};
+use std::io::{self, IoSlice, Read};
 use std::os::fd::{AsFd, BorrowedFd};
-use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use super::page_cache;
 #[cfg(test)]
-use super::sim_disk;
+use super::{sim, sim_disk};
 
 /// The number of bytes that one call of [`with_nonblocking_reads`] may read.
 const NONBLOCKING_READ_BYTES: usize = 128 << 10;
@@ -57,6 +57,14 @@ pub(crate) enum OpenMode {
     New,
 }
 
+/// Distinguishes the contents that a file has over time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct FileVersion {
+    modified: (i64, i64),
+    len: u64,
+    inode: (u64, u64),
+}
+
 /// A file or subdirectory in the listing of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct DirEntry {
@@ -90,6 +98,10 @@ impl Disk {
             .mode(0o644);
         #[cfg(test)]
         let is_new = mode != OpenMode::Read && !path.exists();
+        #[cfg(test)]
+        if is_new {
+            sim::host::before_disk_change()?;
+        }
         let file = options.open(path)?;
         #[cfg(test)]
         if is_new {
@@ -103,11 +115,32 @@ impl Disk {
         fs::read(path)
     }
 
+    /// Reads a regular file of at most `max_bytes`. A path that clients choose can also lead to a
+    /// device or a pipe, which has no end or makes the reader wait.
+    pub(crate) fn read_small(self, path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
+        let mut options = fs::OpenOptions::new();
+        let file = options
+            .read(true)
+            .custom_flags(libc::O_NONBLOCK)
+            .open(path)?;
+        if !file.metadata()?.is_file() {
+            return Err(io::Error::other("it is not a regular file"));
+        }
+        let mut content = Vec::new();
+        file.take(max_bytes + 1).read_to_end(&mut content)?;
+        if u64::try_from(content.len()).is_ok_and(|len| len > max_bytes) {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        Ok(content)
+    }
+
     /// Creates a directory and its missing parents, and makes the name of the directory durable.
     pub(crate) fn create_dir_all(self, path: &Path) -> io::Result<()> {
         if path.is_dir() {
             return Ok(());
         }
+        #[cfg(test)]
+        sim::host::before_disk_write()?;
         fs::create_dir_all(path)?;
         #[cfg(test)]
         sim_disk::record_create_dir(path);
@@ -119,6 +152,8 @@ impl Disk {
 
     /// Creates a directory. Its name is durable after [`Disk::sync_dir`] of the parent directory.
     pub(crate) fn create_dir(self, path: &Path) -> io::Result<()> {
+        #[cfg(test)]
+        sim::host::before_disk_write()?;
         fs::create_dir(path)?;
         #[cfg(test)]
         sim_disk::record_create_dir(path);
@@ -143,6 +178,8 @@ impl Disk {
 
     /// Renames a file, replacing an existing one; the name is durable after [`Disk::sync_dir`].
     pub(crate) fn rename(self, from: &Path, to: &Path) -> io::Result<()> {
+        #[cfg(test)]
+        sim::host::before_disk_change()?;
         fs::rename(from, to)?;
         #[cfg(test)]
         sim_disk::record_rename(from, to);
@@ -150,6 +187,8 @@ impl Disk {
     }
 
     pub(crate) fn remove_file(self, path: &Path) -> io::Result<()> {
+        #[cfg(test)]
+        sim::host::before_disk_change()?;
         fs::remove_file(path)?;
         #[cfg(test)]
         sim_disk::record_remove(path);
@@ -158,7 +197,12 @@ impl Disk {
 
     /// Removes a directory and everything in it.
     pub(crate) fn remove_dir_all(self, path: &Path) -> io::Result<()> {
-        fs::remove_dir_all(path)
+        #[cfg(test)]
+        sim::host::before_disk_change()?;
+        fs::remove_dir_all(path)?;
+        #[cfg(test)]
+        sim_disk::record_remove(path);
+        Ok(())
     }
 
     /// The absolute form of a path, without any access to the disk.
@@ -185,8 +229,20 @@ impl Disk {
         }
     }
 
+    /// What changes when a file is written or replaced, also through a symbolic link.
+    pub(crate) fn file_version(self, path: &Path) -> io::Result<FileVersion> {
+        let meta = fs::metadata(path)?;
+        Ok(FileVersion {
+            modified: (meta.mtime(), meta.mtime_nsec()),
+            len: meta.len(),
+            inode: (meta.dev(), meta.ino()),
+        })
+    }
+
     /// Makes the names of the files in a directory durable.
     pub(crate) fn sync_dir(self, path: &Path) -> io::Result<()> {
+        #[cfg(test)]
+        sim::host::before_disk_change()?;
         #[cfg(test)]
         if sim_disk::record_dir_sync(path)? {
             return Ok(());
@@ -235,7 +291,15 @@ impl Disk {
     /// Locks a file exclusively, creating it if missing; fails if another process holds the lock.
     pub(crate) fn lock(self, path: &Path) -> io::Result<FileLock> {
         let file = self.open(path, OpenMode::Write)?.0;
-        nix::fcntl::Flock::lock(file, nix::fcntl::FlockArg::LockExclusiveNonblock)
+        let mode = nix::fcntl::FlockArg::LockExclusiveNonblock;
+        // The files of a simulated process may stay open after its crash.
+        #[cfg(test)]
+        let mode = if sim::is_active() {
+            nix::fcntl::FlockArg::LockSharedNonblock
+        } else {
+            mode
+        };
+        nix::fcntl::Flock::lock(file, mode)
             .map(|flock| FileLock { _flock: flock })
             .map_err(|(_, errno)| errno.into())
     }
@@ -284,6 +348,7 @@ impl File {
     pub(crate) fn write_all_at(&self, content: &[u8], position: u64) -> io::Result<()> {
         #[cfg(test)]
         {
+            sim::host::before_disk_write()?;
             let done = sim_disk::record_write(&self.0, position, content)?;
             if done < content.len() {
                 self.0.write_all_at(&content[..done], position)?;
@@ -298,6 +363,7 @@ impl File {
         const FEW: usize = 4;
         #[cfg(test)]
         {
+            sim::host::before_disk_write()?;
             let whole = slices.concat();
             let done = sim_disk::record_write(&self.0, position, &whole)?;
             if done < whole.len() {
@@ -336,6 +402,8 @@ impl File {
     /// Truncates or extends the file to `len` bytes.
     pub(crate) fn set_len(&self, len: u64) -> io::Result<()> {
         #[cfg(test)]
+        sim::host::before_disk_change()?;
+        #[cfg(test)]
         sim_disk::record_set_len(&self.0, len);
         self.0.set_len(len)
     }
@@ -347,6 +415,11 @@ impl File {
 
     /// The time of the last write to the file, in milliseconds since 1970.
     pub(crate) fn modified_ms(&self) -> io::Result<i64> {
+        // File times are not simulated.
+        #[cfg(test)]
+        if let Some(now_ms) = sim::host::wall_ms() {
+            return Ok(now_ms);
+        }
         let since = self.0.metadata()?.modified()?.duration_since(UNIX_EPOCH);
         let since = since.unwrap_or_default().as_millis();
         Ok(since.try_into().unwrap_or(i64::MAX))
@@ -360,6 +433,8 @@ impl File {
 
     /// Makes the data and the length of the file durable. After a failed sync the data may be lost.
     pub(crate) fn sync_data(&self) -> io::Result<()> {
+        #[cfg(test)]
+        sim::host::before_disk_change()?;
         #[cfg(test)]
         if sim_disk::record_sync(&self.0)? {
             return Ok(());
@@ -399,10 +474,19 @@ mod tests {
 
     impl TempDir {
         pub(crate) fn new() -> Self {
+            Self::new_in(&std::env::temp_dir()).unwrap()
+        }
+
+        /// Prefers a file system in memory, which is faster.
+        pub(crate) fn in_memory() -> Self {
+            Self::new_in("/dev/shm".as_ref()).unwrap_or_else(|_| Self::new())
+        }
+
+        fn new_in(parent: &Path) -> io::Result<Self> {
             let id = crate::os::random::random_uuid();
-            let path = std::env::temp_dir().join(format!("barnabas-test-{id}"));
-            fs::create_dir_all(&path).unwrap();
-            Self(path)
+            let path = parent.join(format!("barnabas-test-{id}"));
+            fs::create_dir(&path)?;
+            Ok(Self(path))
         }
 
         pub(crate) fn path(&self) -> &Path {

@@ -6,12 +6,16 @@ pub(crate) mod allocator;
 pub(crate) mod clock;
 pub(crate) mod container;
 pub(crate) mod disk;
+pub(crate) mod job_thread;
 pub(crate) mod limits;
 pub(crate) mod log_levels;
 pub(crate) mod net;
 pub(crate) mod page_cache;
 pub(crate) mod random;
 #[cfg(test)]
+pub(crate) mod sim;
+#[cfg(test)]
 pub(crate) mod sim_disk;
 pub(crate) mod socket;
+mod stream;
 pub(crate) mod tasks;

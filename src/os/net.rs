@@ -4,7 +4,45 @@ use std::io;
 use std::net::SocketAddr;
 
 use socket2::{Domain, Protocol, Socket, Type};
-use tokio::net::{TcpListener, TcpStream};
+
+#[cfg(test)]
+use super::sim;
+pub(crate) use super::stream::TcpStream;
+
+/// A listening socket.
+#[derive(Debug)]
+pub(crate) enum TcpListener {
+    Real(tokio::net::TcpListener),
+    #[cfg(test)]
+    Simulated(sim::net::Listener),
+}
+
+impl TcpListener {
+    /// Waits for a connection; returns it with the address of the client.
+    pub(crate) async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
+        match self {
+            Self::Real(listener) => {
+                let (stream, peer) = listener.accept().await?;
+                Ok((TcpStream::Real(stream), peer))
+            }
+            #[cfg(test)]
+            Self::Simulated(listener) => {
+                let stream = listener.accept().await?;
+                let peer = stream.peer_addr();
+                Ok((TcpStream::Simulated(stream), peer))
+            }
+        }
+    }
+
+    /// The bound address, with the actual port.
+    pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
+        match self {
+            Self::Real(listener) => listener.local_addr(),
+            #[cfg(test)]
+            Self::Simulated(listener) => Ok(listener.address),
+        }
+    }
+}
 
 /// The options of a listening socket and of the connections that it accepts.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +68,10 @@ impl Default for SocketOptions {
 
 /// Listens on `address`; port 0 lets the system choose a port.
 pub(crate) fn listen(address: SocketAddr, options: SocketOptions) -> io::Result<TcpListener> {
+    #[cfg(test)]
+    if sim::is_active() {
+        return Ok(TcpListener::Simulated(sim::net::Listener::bind(address)));
+    }
     let socket = Socket::new(
         Domain::for_address(address),
         Type::STREAM,
@@ -53,7 +95,7 @@ pub(crate) fn listen(address: SocketAddr, options: SocketOptions) -> io::Result<
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;
     socket.listen(options.backlog)?;
-    TcpListener::from_std(socket.into())
+    tokio::net::TcpListener::from_std(socket.into()).map(TcpListener::Real)
 }
 
 /// Connects to the first address of `host` that accepts the connection.
@@ -62,14 +104,23 @@ pub(crate) fn listen(address: SocketAddr, options: SocketOptions) -> io::Result<
     reason = "this is the function that others must call"
 )]
 pub(crate) async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect((host, port)).await?;
+    #[cfg(test)]
+    if sim::is_active() {
+        let stream = sim::net::Stream::connect(sim::net::resolve(host, port)?).await?;
+        return Ok(TcpStream::Simulated(stream));
+    }
+    let stream = tokio::net::TcpStream::connect((host, port)).await?;
     // A request is written at once, so waiting for more bytes would only delay it.
     stream.set_nodelay(true)?;
-    Ok(stream)
+    Ok(TcpStream::Real(stream))
 }
 
 /// The address for the host of a listener. An empty host stands for all interfaces.
 pub(crate) async fn resolve(host: &str, port: u16) -> io::Result<SocketAddr> {
+    #[cfg(test)]
+    if sim::is_active() {
+        return sim::net::resolve(host, port);
+    }
     if host.is_empty() {
         return Ok(wildcard_address(port));
     }
@@ -96,7 +147,7 @@ pub(crate) async fn connected_sockets() -> (TcpStream, TcpStream) {
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     let connect = socket.connect(listener.local_addr().unwrap());
     let (client, server) = tokio::join!(connect, listener.accept());
-    (client.unwrap(), server.unwrap().0)
+    (TcpStream::Real(client.unwrap()), server.unwrap().0)
 }
 
 #[cfg(test)]
@@ -107,7 +158,9 @@ mod tests {
 
     #[tokio::test]
     async fn an_accepted_socket_has_keepalive_enabled() {
-        let (_client, accepted) = connected_sockets().await;
+        let (_client, TcpStream::Real(accepted)) = connected_sockets().await else {
+            panic!("no simulation runs");
+        };
         assert!(SockRef::from(&accepted).keepalive().unwrap());
     }
 }

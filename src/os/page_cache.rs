@@ -5,11 +5,14 @@
 //! contiguous. If neither works, all data counts as not cached, and other threads read it.
 #![expect(unsafe_code, reason = "system calls that no crate wraps")]
 
+use std::io::IoSliceMut;
 use std::os::fd::{AsFd, AsRawFd};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::disk::File;
+#[cfg(test)]
+use super::sim;
 
 /// The system call number of cachestat(2) on every architecture.
 const SYS_CACHESTAT: libc::c_long = 451;
@@ -43,6 +46,10 @@ struct Cachestat {
 pub(crate) fn is_cached(file: &File, position: u64, len: usize) -> bool {
     if len == 0 {
         return true;
+    }
+    #[cfg(test)]
+    if sim::is_active() {
+        return sim::host::is_cached();
     }
     if HAS_CACHESTAT.load(Ordering::Relaxed) {
         match count_cached_pages(file, position, len as u64) {
@@ -107,22 +114,34 @@ fn count_cached_pages(file: &File, position: u64, len: u64) -> Option<u64> {
 
 /// Fills `buffer` if all of the data is in the page cache. Returns whether it was.
 pub(crate) fn read_if_cached(file: &File, position: u64, buffer: &mut [u8]) -> bool {
-    let Ok(offset) = libc::off_t::try_from(position) else {
+    read_vectored_if_cached(file, position, &mut [IoSliceMut::new(buffer)])
+}
+
+/// [`read_if_cached`] for several buffers, which are filled one after the other.
+pub(crate) fn read_vectored_if_cached(
+    file: &File,
+    position: u64,
+    buffers: &mut [IoSliceMut<'_>],
+) -> bool {
+    let len: usize = buffers.iter().map(|buffer| buffer.len()).sum();
+    #[cfg(test)]
+    if sim::is_active() {
+        let read = nix::sys::uio::preadv(file, buffers, position.cast_signed());
+        return sim::host::is_cached() && read == Ok(len);
+    }
+    let (Ok(offset), Ok(count)) = (position.try_into(), buffers.len().try_into()) else {
         return false;
     };
     if !HAS_NOWAIT.load(Ordering::Relaxed) {
         return false;
     }
-    let slice = libc::iovec {
-        iov_base: buffer.as_mut_ptr().cast(),
-        iov_len: buffer.len(),
-    };
-    // SAFETY: the descriptor stays open during the call; the kernel may write to `slice`.
+    // SAFETY: the descriptor stays open during the call. `IoSliceMut` has the layout of struct iovec,
+    // and the kernel may write to the `count` buffers, which are borrowed mutably.
     let read = unsafe {
         libc::preadv2(
             file.as_fd().as_raw_fd(),
-            std::ptr::from_ref(&slice),
-            1,
+            buffers.as_ptr().cast(),
+            count,
             offset,
             libc::RWF_NOWAIT,
         )
@@ -133,7 +152,7 @@ pub(crate) fn read_if_cached(file: &File, position: u64, buffer: &mut [u8]) -> b
             HAS_NOWAIT.store(false, Ordering::Relaxed);
         }
     }
-    usize::try_from(read).is_ok_and(|read| read == buffer.len())
+    usize::try_from(read).is_ok_and(|read| read == len)
 }
 
 #[cfg(test)]

@@ -1,9 +1,15 @@
 //! Random numbers from the operating system.
 
+#[cfg(test)]
+use super::sim;
 use crate::base::Uuid;
 
 /// An array of random bytes.
 pub(crate) fn random_bytes<const N: usize>() -> [u8; N] {
+    #[cfg(test)]
+    if sim::is_active() {
+        return std::array::from_fn(|_| sim::random_byte());
+    }
     let mut out = [0; N];
     getrandom::fill(&mut out).expect("the operating system has random bytes");
     out

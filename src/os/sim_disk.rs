@@ -22,9 +22,11 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-/// The identity of a file under any name: its inode number, and how many files had this number
-/// before, because file systems reuse the numbers of removed files.
-type Inode = (u64, u32);
+use super::disk::Disk;
+
+/// The identity of a file under any name: the index of the operation that created it. Inode numbers
+/// are reused, and differ between runs.
+type Inode = usize;
 
 /// Returns a random number below its argument.
 type RandomBelow<'a> = &'a mut dyn FnMut(usize) -> usize;
@@ -65,8 +67,8 @@ pub(crate) enum Failure {
 #[derive(Debug, Default)]
 pub(crate) struct OperationLog {
     ops: Vec<Op>,
-    /// How many files have had each inode number.
-    uses: HashMap<u64, u32>,
+    /// The file that each inode number currently belongs to.
+    inodes: HashMap<u64, Inode>,
     failure: Option<(usize, Failure)>,
     /// The number of operations that stand for files from before the recording.
     initial_len: usize,
@@ -83,9 +85,7 @@ pub(crate) fn start_recording() {
 
 /// Starts to record changes to an existing directory, whose present content counts as durable.
 pub(crate) fn start_recording_in(root: &Path) -> io::Result<()> {
-    let mut log = OperationLog::default();
-    log.record_existing(root)?;
-    log.initial_len = log.ops.len();
+    let log = OperationLog::of_existing(root)?;
     OPERATION_LOG.set(Some(Arc::new(Mutex::new(log))));
     Ok(())
 }
@@ -102,9 +102,17 @@ pub(super) fn recording_for_new_thread() -> impl FnOnce() + Send + 'static {
     move || OPERATION_LOG.set(log)
 }
 
+/// Records what `work` does to the disk in `log`.
+pub(super) fn record_into<T>(log: &Arc<Mutex<OperationLog>>, work: impl FnOnce() -> T) -> T {
+    let outer = OPERATION_LOG.replace(Some(log.clone()));
+    let result = work();
+    OPERATION_LOG.set(outer);
+    result
+}
+
 /// Makes the next write or sync after `count` more operations fail.
 pub(crate) fn fail_after(count: usize, failure: Failure) {
-    with_operation_log(|log| log.failure = Some((log.ops.len() + count, failure)));
+    with_operation_log(|log| log.plan_failure(Some((count, failure))));
 }
 
 /// Records that the state with this number must survive any later crash.
@@ -117,23 +125,52 @@ fn with_operation_log<T>(work: impl FnOnce(&mut OperationLog) -> T) -> Option<T>
 }
 
 impl OperationLog {
+    /// A log in which the present content of a directory is durable.
+    pub(super) fn of_existing(root: &Path) -> io::Result<Self> {
+        let mut log = Self::default();
+        log.record_existing(root)?;
+        log.initial_len = log.ops.len();
+        Ok(log)
+    }
+
+    /// Sets or cancels the failure of a write or sync after a number of further operations.
+    pub(super) fn plan_failure(&mut self, failure: Option<(usize, Failure)>) {
+        self.failure = failure.map(|(count, failure)| (self.ops.len() + count, failure));
+    }
+
+    /// Makes the data of all failed syncs durable after all.
+    pub(super) fn complete_failed_syncs(&mut self) {
+        for op in &mut self.ops {
+            if let Op::SyncFailed(inode) = *op {
+                *op = Op::Sync(inode);
+            }
+        }
+    }
+
+    /// The identity of a file. Files whose creation was not recorded share one, which has no name.
     fn inode(&self, file: &fs::File) -> Inode {
         let number = file.metadata().map_or(0, |meta| meta.ino());
-        (number, self.uses.get(&number).copied().unwrap_or(0))
+        self.inodes.get(&number).copied().unwrap_or(Inode::MAX)
+    }
+
+    fn add_file(&mut self, path: &Path, inode_number: u64) -> Inode {
+        let inode = self.ops.len();
+        self.inodes.insert(inode_number, inode);
+        self.ops.push(Op::Create(path.to_owned(), inode));
+        inode
     }
 
     /// Records the files and directories that already exist in a directory.
     fn record_existing(&mut self, dir: &Path) -> io::Result<()> {
         self.ops.push(Op::MakeDir(dir.to_owned()));
-        for entry in fs::read_dir(dir)? {
-            let path = entry?.path();
-            if path.is_dir() {
+        for entry in Disk.list(dir)? {
+            let path = dir.join(entry.name);
+            if entry.is_dir {
                 self.record_existing(&path)?;
                 continue;
             }
-            let inode = (fs::metadata(&path)?.ino(), 0);
+            let inode = self.add_file(&path, fs::metadata(&path)?.ino());
             let content = fs::read(&path)?;
-            self.ops.push(Op::Create(path, inode));
             self.ops.push(Op::Write(inode, 0, content));
             self.ops.push(Op::Sync(inode));
         }
@@ -162,9 +199,7 @@ impl OperationLog {
 pub(super) fn record_create(path: &Path, file: &fs::File) {
     with_operation_log(|log| {
         let number = file.metadata().map_or(0, |meta| meta.ino());
-        *log.uses.entry(number).or_default() += 1;
-        let inode = log.inode(file);
-        log.ops.push(Op::Create(path.to_owned(), inode));
+        log.add_file(path, number);
     });
 }
 

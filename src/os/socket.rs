@@ -6,9 +6,22 @@ use bytes::BufMut;
 use nix::sys::sendfile::sendfile64;
 use socket2::SockRef;
 use tokio::io::Interest;
-use tokio::net::TcpStream;
 
 use super::disk::File;
+use super::net::TcpStream;
+
+/// Replaces a stream with its real socket. For a simulated one, returns the result of the call.
+macro_rules! real_socket {
+    ($stream:ident, $($simulated_call:tt)+) => {
+        #[cfg(not(test))]
+        let TcpStream::Real($stream) = $stream;
+        #[cfg(test)]
+        let $stream = match $stream {
+            TcpStream::Real(stream) => stream,
+            TcpStream::Simulated(stream) => return stream.$($simulated_call)+,
+        };
+    };
+}
 
 /// Sends up to `len` bytes of `file` from `position`, as many as the socket accepts; waits until it
 /// accepts some. Returns the number of bytes sent, which is zero if the file ends at `position`.
@@ -18,6 +31,7 @@ pub(crate) async fn send_file(
     position: u64,
     len: usize,
 ) -> io::Result<usize> {
+    real_socket!(stream, send_file(file, position, len));
     let start = i64::try_from(position).map_err(|_| io::ErrorKind::InvalidInput)?;
     let sent = stream
         .async_io(Interest::WRITABLE, || {
@@ -37,6 +51,7 @@ pub(crate) async fn send_bytes(
     slices: &[IoSlice<'_>],
     more_follows: bool,
 ) -> io::Result<usize> {
+    real_socket!(stream, send(slices));
     let flags = if more_follows { libc::MSG_MORE } else { 0 };
     stream
         .async_io(Interest::WRITABLE, || {
@@ -51,6 +66,7 @@ pub(crate) fn try_send_bytes(
     slices: &[IoSlice<'_>],
     more_follows: bool,
 ) -> io::Result<usize> {
+    real_socket!(stream, send(slices));
     let flags = if more_follows { libc::MSG_MORE } else { 0 };
     stream.try_io(Interest::WRITABLE, || {
         SockRef::from(stream).send_vectored_with_flags(slices, flags | libc::MSG_NOSIGNAL)
@@ -64,6 +80,7 @@ pub(crate) fn try_send_file(
     position: u64,
     len: usize,
 ) -> io::Result<usize> {
+    real_socket!(stream, send_file(file, position, len));
     let mut offset = i64::try_from(position).map_err(|_| io::ErrorKind::InvalidInput)?;
     stream.try_io(Interest::WRITABLE, || {
         sendfile64(stream, file, Some(&mut offset), len).map_err(io::Error::from)
@@ -76,6 +93,7 @@ pub(crate) fn try_send_file(
 /// readable until the kernel reports new bytes (its epoll is edge-triggered), which saves a useless
 /// system call.
 pub(crate) fn try_receive(stream: &TcpStream, buffer: &mut impl BufMut) -> io::Result<usize> {
+    real_socket!(stream, try_receive(buffer));
     let room = buffer.chunk_mut().len();
     let mut received = Err(io::ErrorKind::WouldBlock.into());
     let _ = stream.try_io(Interest::READABLE, || {

@@ -15,6 +15,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::error;
 
+#[cfg(test)]
+use super::sim;
+
 /// A group of tasks that are stopped together.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tasks {
@@ -36,16 +39,36 @@ impl Tasks {
         self.spawn_boxed(name, Box::pin(future));
     }
 
+    /// Like [`Self::spawn`], for a task that is cancelled when the group stops.
+    pub(crate) fn spawn_until_stopped<F>(&self, name: &'static str, future: F)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let future: BoxFuture<'static, ()> = Box::pin(future);
+        self.spawn(
+            name,
+            self.stop
+                .clone()
+                .run_until_cancelled_owned(future)
+                .map(drop),
+        );
+    }
+
     /// All tasks share this one copy of the runtime's generic code.
     fn spawn_boxed(&self, name: &'static str, future: BoxFuture<'static, ()>) {
         let stop_on_panic = StopOnPanic {
             name,
             stop: self.stop.clone(),
         };
-        self.tracker.spawn(async move {
+        let task = async move {
             let _stop_on_panic = stop_on_panic;
             future.await;
-        });
+        };
+        #[cfg(test)]
+        if sim::is_active() {
+            return drop(sim::process::spawn(self.tracker.track_future(task)));
+        }
+        self.tracker.spawn(task);
     }
 
     /// Starts a task on the worker thread of `slot`. A panic in it is logged and ends only this
@@ -63,12 +86,30 @@ impl Tasks {
                 error!(task = name, "a task panicked, which is a bug in the broker");
             }
         });
+        #[cfg(test)]
+        if sim::is_active() {
+            return drop(sim::process::spawn(self.tracker.track_future(reported)));
+        }
         self.tracker.spawn_on(reported, &runtime);
     }
 
     /// Waits until the group is asked to stop.
     pub(crate) async fn stopped(&self) {
         self.stop.cancelled().await;
+    }
+
+    /// Sleeps until `deadline`, or until the group is asked to stop.
+    pub(crate) async fn sleep_until(&self, deadline: std::time::Instant) {
+        tokio::select! {
+            biased;
+            () = self.stopped() => {}
+            () = super::clock::sleep_until(deadline) => {}
+        }
+    }
+
+    /// Runs `work` until the group is asked to stop; `None` if that has cancelled it.
+    pub(crate) async fn until_stopped<F: Future>(&self, work: F) -> Option<F::Output> {
+        self.stop.run_until_cancelled(work).await
     }
 
     /// Whether the group was asked to stop.
@@ -109,7 +150,25 @@ pub(crate) fn spawn_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> JoinHandle<T> {
     let work: Box<dyn FnOnce() -> T + Send> = Box::new(work);
+    #[cfg(test)]
+    if sim::is_active() {
+        return sim::process::spawn_blocking(work);
+    }
     tokio::task::spawn_blocking(work)
+}
+
+/// Runs `work` on this thread and on `threads` - 1 others, and blocks until all have finished.
+pub(crate) fn run_on_threads(threads: usize, work: impl Fn() + Sync) {
+    #[cfg(test)]
+    if sim::is_active() {
+        return work();
+    }
+    thread::scope(|scope| {
+        for _ in 1..threads {
+            scope.spawn(&work);
+        }
+        work();
+    });
 }
 
 /// Starts a named thread for work that often waits for the disk.
@@ -119,6 +178,7 @@ pub(crate) fn spawn_thread(
 ) -> io::Result<thread::JoinHandle<()>> {
     #[cfg(test)]
     let work = {
+        assert!(!sim::is_active(), "a simulation has only one thread");
         let inherit = super::sim_disk::recording_for_new_thread();
         move || {
             inherit();
@@ -157,6 +217,14 @@ impl WorkerPool {
         let count = thread::available_parallelism().map_or(1, usize::from);
         let stop = CancellationToken::new();
         let mut workers = Vec::with_capacity(count);
+        #[cfg(test)]
+        if sim::is_active() {
+            workers.push(Worker {
+                runtime: Handle::current(),
+                slots_in_use: AtomicUsize::new(0),
+            });
+            return Ok(Arc::new(Self { workers, stop }));
+        }
         for _ in 0..count {
             let runtime = Builder::new_current_thread().enable_all().build()?;
             workers.push(Worker {
@@ -195,7 +263,7 @@ impl WorkerSlot {
     }
 
     /// Runs `make` in the runtime of this worker, for example to create a socket for a task there.
-    pub(crate) fn run_in_runtime<T>(&self, make: impl FnOnce() -> T) -> T {
+    pub(super) fn run_in_runtime<T>(&self, make: impl FnOnce() -> T) -> T {
         let _inside = self.runtime().enter();
         make()
     }
@@ -213,10 +281,15 @@ impl Drop for WorkerSlot {
 pub(crate) fn spawn_thread_with_runtime<F>(
     name: &'static str,
     make_future: impl FnOnce() -> F + Send + 'static,
-) -> io::Result<thread::JoinHandle<()>>
+) -> io::Result<()>
 where
-    F: Future<Output = ()>,
+    F: Future<Output = ()> + 'static,
 {
+    #[cfg(test)]
+    if sim::is_active() {
+        sim::process::spawn(make_future());
+        return Ok(());
+    }
     let runtime = Builder::new_current_thread().enable_all().build()?;
-    spawn_thread(name, move || runtime.block_on(make_future()))
+    spawn_thread(name, move || runtime.block_on(make_future())).map(drop)
 }

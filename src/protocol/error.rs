@@ -176,6 +176,16 @@ error_codes! {
     133 ShareSessionLimitReached "SHARE_SESSION_LIMIT_REACHED" "The limit of share sessions has been reached.";
 }
 
+impl ErrorCode {
+    /// Converts the error code in a response of another node.
+    pub(crate) fn check(code: i16) -> Result<(), Self> {
+        match code {
+            0 => Ok(()),
+            _ => Err(Self::from_code(code).unwrap_or(Self::UnknownServerError)),
+        }
+    }
+}
+
 impl fmt::Display for ErrorCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())

@@ -4,19 +4,25 @@
 //! - `request`: decodes request bodies. - `text`: decodes strings that are not valid UTF-8.
 //! - `chunk`, `fetch`: Fetch responses that send records directly from log files.
 //! - `produce`: Produce responses.
+//! - `follower_fetch`, `alter_partition`: the requests that followers and leaders send.
 //! - `records`: record batches and their records.
 //! - `codec`: encodes and decodes the messages that the `kafka_protocol` crate does not have.
 //! - `error`: error codes and refusals.
 //! - `subscription`: subscriptions and assignments of consumer groups.
+//! - `voter`: the API for messages between controllers. - `tags`: fields added to Kafka's messages.
 
+pub(crate) mod alter_partition;
 pub(crate) mod chunk;
 pub(crate) mod codec;
 pub(crate) mod error;
 pub(crate) mod fetch;
+pub(crate) mod follower_fetch;
 pub(crate) mod frame;
 pub(crate) mod header;
 pub(crate) mod produce;
 pub(crate) mod records;
 pub(crate) mod request;
 pub(crate) mod subscription;
+pub(crate) mod tags;
 pub(crate) mod text;
+pub(crate) mod voter;

@@ -51,8 +51,14 @@ message! {
 }
 
 /// Creates the LeaderChange batch that starts a leader epoch. openraft does not report which voters
-/// granted their vote, so the batch lists all voters.
-pub(super) fn leader_change_batch(leader: i32, members: &Members, now_ms: i64) -> Vec<u8> {
+/// granted their vote, so the batch lists all voters. With a `kraft_version`, the batch also
+/// contains that version and the voter set.
+pub(super) fn leader_change_batch(
+    leader: i32,
+    members: &Members,
+    kraft_version: Option<i16>,
+    now_ms: i64,
+) -> Vec<u8> {
     let directory = Uuid::ZERO;
     let voter = |id| LeaderChangeVoter { id, directory };
     let voters: Vec<_> = members.voter_ids().map(voter).collect();
@@ -62,7 +68,11 @@ pub(super) fn leader_change_batch(leader: i32, members: &Members, now_ms: i64) -
         granting_voters: voters.clone(),
         voters,
     });
-    control_batch(&[(change.key(), change.value())], now_ms)
+    let mut records = vec![(change.key(), change.value())];
+    if let Some(version) = kraft_version.map(ControlRecord::KraftVersion) {
+        records.extend([(version.key(), version.value()), voters_record(members)]);
+    }
+    control_batch(&records, now_ms)
 }
 
 /// Creates a batch with one NoOpRecord that contains only tagged fields.
@@ -284,7 +294,7 @@ mod tests {
 
     #[test]
     fn other_batches_contain_no_membership() {
-        let bytes = leader_change_batch(1, &joint(), 5);
+        let bytes = leader_change_batch(1, &joint(), None, 5);
         assert_eq!(membership_in(&Batch::parse(&bytes).unwrap()), None);
         let bytes = no_op_batch(RawTaggedFields::default(), 5);
         assert_eq!(membership_in(&Batch::parse(&bytes).unwrap()), None);

@@ -30,7 +30,7 @@ use super::shared::Shared;
 use super::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
 use super::state_files::Election;
 use super::store::{LogStore, election_from_vote};
-use super::transport::Peers;
+use super::voter_requests::save_received_snapshot;
 use super::wire::{InstallSnapshotRequest, LogPosition};
 use super::{control, state_machine};
 
@@ -67,7 +67,6 @@ struct CrashTest {
 struct QuorumParts {
     shared: Arc<Shared>,
     store: LogStore,
-    peers: Peers,
 }
 
 impl QuorumParts {
@@ -75,7 +74,6 @@ impl QuorumParts {
         let (shared, _, election) = driver::build_shared_state(settings, Disk, opened).unwrap();
         Self {
             store: LogStore::new(Arc::clone(&shared), election),
-            peers: Peers::new(None, Arc::clone(&shared), ""),
             shared,
         }
     }
@@ -253,7 +251,8 @@ impl CrashTest {
             return true;
         }
         let members = static_members(&self.settings.voters);
-        let entry = self.append_to_expected_log(control::leader_change_batch(1, &members, NOW));
+        let entry =
+            self.append_to_expected_log(control::leader_change_batch(1, &members, None, NOW));
         self.append_entries(vec![entry]).await
     }
 
@@ -350,7 +349,7 @@ impl CrashTest {
             file,
         };
         let last = self.entry_id(self.now.log.len() - 1);
-        let saved = self.parts.peers.save_received_snapshot(&message);
+        let saved = save_received_snapshot(&self.parts.shared, &message);
         if saved.is_err() || self.parts.store.purge(last).await.is_err() {
             return false;
         }

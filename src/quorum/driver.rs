@@ -1,114 +1,191 @@
-//! The quorum thread: starts openraft, publishes who leads, requests snapshots and shuts openraft
-//! down.
+//! The quorum thread. On a controller it runs openraft, publishes who leads and requests snapshots.
+//! On other nodes it runs the observer.
 //!
 //! openraft has its own thread and runtime, so that client traffic cannot delay its heartbeats.
 //! Never hold a `borrow()` of its metrics across an await, because openraft would wait for it.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use openraft::{Config, Raft, SnapshotPolicy};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::base::{LeaderEpoch, NodeId};
 use crate::os::disk::Disk;
 use crate::os::tasks::{self, Tasks};
 
+use super::QuorumView;
+use super::connections::VoterConnections;
+use super::election::Elections;
 use super::entry::{RaftTypes, epoch_of};
 use super::fault::{Fault, IoContext};
 use super::flusher::Flusher;
 use super::journal::{self, ProposalQueue};
 use super::metadata_loader::{ImagePublisher, MetadataLoader};
+use super::observer::Observer;
+use super::observer_log::ObserverLog;
 use super::open::{self, OpenedLog};
 use super::retention;
 use super::settings::Settings;
-use super::shared::{ElectedLeader, Shared};
+use super::shared::{ElectedLeader, Leadership, Shared};
 use super::snapshot;
 use super::state_files::Election;
-use super::state_machine::{SnapshotSchedule, StateMachine};
+use super::state_machine::StateMachine;
 use super::store::LogStore;
 use super::transport::{Peers, VoterTransport};
+use super::voter_requests::{QueuedRequest, VoterRequests};
 
-/// The leader and leader epoch of the metadata quorum.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Leadership {
-    /// The leader, if known. This node appears as leader only after it has applied all earlier
-    /// records.
-    pub(crate) leader: Option<NodeId>,
-    /// The leader epoch, or the epoch of the current election.
-    pub(crate) epoch: LeaderEpoch,
-}
+/// The number of requests of other voters that may wait for the quorum thread.
+const QUEUED_REQUESTS_MAX: usize = 16;
 
 /// The inputs of the quorum thread.
 pub(super) struct ThreadInputs {
     pub(super) settings: Settings,
     pub(super) disk: Disk,
     pub(super) transport: Option<Arc<dyn VoterTransport>>,
-    pub(super) leadership: watch::Sender<Leadership>,
-    pub(super) ready: oneshot::Sender<Result<RunningQuorum, Fault>>,
+    pub(super) ready: oneshot::Sender<Result<QuorumView, Fault>>,
     pub(super) stop: oneshot::Receiver<()>,
 }
 
-/// Handles to the running quorum.
+/// Handles to the parts that only a voter runs.
 #[derive(Clone)]
-pub(super) struct RunningQuorum {
+pub(super) struct RunningVoter {
     pub(super) raft: Raft<RaftTypes>,
     pub(super) shared: Arc<Shared>,
     pub(super) proposals: Arc<ProposalQueue>,
     pub(super) peers: Peers,
+    pub(super) requests: mpsc::Sender<QueuedRequest>,
 }
 
-/// Runs the quorum until `start.stop` fires or openraft fails.
+/// Runs the quorum until `start.stop` fires or a fault occurs. After a fault the log files stay as
+/// they are.
 pub(super) async fn run_quorum(start: ThreadInputs) {
-    let running = match start_raft(&start.settings, start.disk, start.transport).await {
-        Ok(running) => running,
+    let opened = open::open(&start.settings, start.disk);
+    let built = opened.and_then(|opened| build_shared_state(&start.settings, start.disk, opened));
+    let (shared, loader, election) = match built {
+        Ok(built) => built,
         Err(fault) => {
             // Sending fails when the caller no longer waits for the start.
             let _ = start.ready.send(Err(fault));
             return;
         }
     };
-    let _ = start.ready.send(Ok(running.clone()));
-    let leadership = start.leadership;
+    match start.settings.is_voter {
+        true => Box::pin(run_voter(start, &shared, loader, election)).await,
+        false => Box::pin(run_observer(start, &shared, loader)).await,
+    }
+    shared.flusher.stop();
+    if shared.fault.borrow().is_none()
+        && let Err(fault) = shared.log.lock().close()
+    {
+        shared.report_fault(fault);
+    }
+}
+
+async fn run_observer(start: ThreadInputs, shared: &Arc<Shared>, loader: MetadataLoader) {
+    let mut observer = Observer::new(shared.clone(), ObserverLog::new(shared.clone(), loader));
+    let _ = start.ready.send(Ok(QuorumView::new(shared, None)));
+    tokio::select! {
+        biased;
+        _ = start.stop => {}
+        fault = observer.run() => shared.report_fault(fault),
+    }
+}
+
+async fn run_voter(
+    start: ThreadInputs,
+    shared: &Arc<Shared>,
+    loader: MetadataLoader,
+    election: Election,
+) {
+    let connections = VoterConnections::new(shared.clone());
+    let transport = start
+        .transport
+        .unwrap_or_else(|| Arc::new(connections.clone()));
+    let peers = Peers::new(transport, shared.clone());
+    let raft = match start_raft(shared, loader, election, &peers).await {
+        Ok(raft) => raft,
+        Err(fault) => {
+            let _ = start.ready.send(Err(fault));
+            return;
+        }
+    };
+    let elections = Elections::new(
+        raft.clone(),
+        shared.clone(),
+        peers.clone(),
+        election.epoch == 0,
+    );
+    let (requests, queued) = mpsc::channel(QUEUED_REQUESTS_MAX);
+    let running = RunningVoter {
+        raft,
+        shared: shared.clone(),
+        proposals: Arc::default(),
+        peers,
+        requests,
+    };
+    let _ = start
+        .ready
+        .send(Ok(QuorumView::new(shared, Some(running.clone()))));
+    let RunningVoter {
+        raft,
+        peers,
+        proposals,
+        ..
+    } = &running;
     let tasks = Tasks::new();
-    let (raft, queue) = (running.raft.clone(), Arc::clone(&running.proposals));
-    let proposals = journal::run_proposals(raft, queue, tasks.clone());
-    tasks.spawn("metadata-journal", proposals);
-    let result = follow_raft_state(&running, &leadership, start.stop).await;
-    leadership.send_modify(|now| now.leader = None);
-    running.proposals.close();
+    tasks.spawn(
+        "metadata-journal",
+        journal::run_proposals(raft.clone(), proposals.clone(), tasks.clone()),
+    );
+    let requests = VoterRequests {
+        raft,
+        shared,
+        peers,
+        elections: &elections,
+    };
+    let result = tokio::select! {
+        biased;
+        result = follow_raft_state(&running, start.stop) => result,
+        () = requests.serve(queued) => Err(Fault::Ended),
+        // A single voter needs no timers.
+        result = elections.run(), if !shared.is_only_member() => result,
+    };
+    let epoch = shared.leadership.borrow().epoch;
+    shared.publish_leader(
+        Leadership {
+            leader: None,
+            epoch,
+        },
+        None,
+    );
+    proposals.close();
     tasks.stop();
-    shut_down(&running, result).await;
+    result.unwrap_or_else(|fault| shared.report_fault(fault));
+    // `shutdown` fails only if openraft panicked, which was already reported.
+    let _ = raft.shutdown().await;
+    connections.close();
     tasks.stop_and_wait().await;
 }
 
 async fn start_raft(
-    settings: &Settings,
-    disk: Disk,
-    transport: Option<Arc<dyn VoterTransport>>,
-) -> Result<RunningQuorum, Fault> {
-    let opened = open::open(settings, disk)?;
-    let (shared, loader, election) = build_shared_state(settings, disk, opened)?;
-    let schedule = SnapshotSchedule {
-        bytes: settings.bytes_between_snapshots,
-        interval: settings.snapshot_interval,
-    };
-    let alone = shared.is_only_member();
-    let peers = Peers::new(transport, Arc::clone(&shared), &settings.cluster_id);
-    let machine = StateMachine::new(Arc::clone(&shared), loader, schedule);
-    let store = LogStore::new(Arc::clone(&shared), election);
-    let config = Arc::new(raft_config(settings, alone));
-    let raft = Raft::new(settings.node_id.0, config, peers.clone(), store, machine).await;
+    shared: &Arc<Shared>,
+    loader: MetadataLoader,
+    election: Election,
+    peers: &Peers,
+) -> Result<Raft<RaftTypes>, Fault> {
+    let id = shared.settings.node_id.0;
+    if shared.log.lock().members().get_node(&id).is_none() {
+        return Err(Fault::NotVoter);
+    }
+    let machine = StateMachine::new(shared.clone(), loader);
+    let store = LogStore::new(shared.clone(), election);
+    let config = Arc::new(raft_config(&shared.settings));
+    let raft = Raft::new(id, config, peers.clone(), store, machine).await;
     let raft = raft.map_err(consensus_fault)?;
-    if alone {
+    if shared.is_only_member() {
         raft.trigger().elect().await.map_err(consensus_fault)?;
     }
-    Ok(RunningQuorum {
-        raft,
-        shared,
-        proposals: Arc::default(),
-        peers,
-    })
+    Ok(raft)
 }
 
 /// Creates the shared state of the quorum, and a metadata loader that has already applied the
@@ -131,6 +208,12 @@ pub(super) fn build_shared_state(
         kraft_version: opened.log.shared_kraft_version(),
         log: opened.log.into(),
         images,
+        leadership: watch::Sender::new(Leadership {
+            leader: None,
+            epoch: LeaderEpoch(0),
+        }),
+        location: watch::Sender::new(None),
+        observers: Default::default(),
         high_watermark: watch::Sender::new(0),
         applied_leader: watch::Sender::new(ElectedLeader::default()),
         pending_install: None.into(),
@@ -142,28 +225,16 @@ pub(super) fn build_shared_state(
     Ok((Arc::new(shared), loader, opened.election))
 }
 
-fn raft_config(settings: &Settings, is_single_voter: bool) -> Config {
-    let election = millis(settings.election_timeout).max(20);
-    let (heartbeat, shortest, longest) = if is_single_voter {
-        // A single voter needs no heartbeats and its election is triggered explicitly.
-        (IDLE_MS, 2 * IDLE_MS, 4 * IDLE_MS)
-    } else {
-        // openraft chooses a random election timeout once and checks it only every 1.5 heartbeats.
-        // Voters with nearly equal timeouts would split the vote again and again, so each voter
-        // chooses from its own part of the range.
-        let voters = settings.voters.len().max(1) as u64;
-        let before = |voter: &&NodeId| **voter < settings.node_id;
-        let rank = settings.voters.iter().filter(before).count() as u64;
-        let part = (election / voters).max(1);
-        let shortest = election + rank * part;
-        (election / 10, shortest, shortest + part)
-    };
+fn raft_config(settings: &Settings) -> Config {
     Config {
         cluster_name: settings.cluster_id.clone(),
-        heartbeat_interval: heartbeat,
-        election_timeout_min: shortest,
-        election_timeout_max: longest,
-        enable_tick: !is_single_voter,
+        // `election.rs` triggers heartbeats and elections.
+        enable_tick: false,
+        heartbeat_interval: IDLE_MS,
+        // openraft refuses votes for this long after a request of a leader. Pre-votes protect a
+        // leader instead.
+        election_timeout_min: 0,
+        election_timeout_max: 1,
         // The quorum triggers snapshots and purges itself: snapshots by log size and time, purges
         // by the snapshots that are kept.
         snapshot_policy: SnapshotPolicy::Never,
@@ -172,24 +243,19 @@ fn raft_config(settings: &Settings, is_single_voter: bool) -> Config {
     }
 }
 
-/// The interval of timers that a single voter does not need.
+/// The interval of openraft's timer, which wakes up even if it is off.
 const IDLE_MS: u64 = 24 * 3600 * 1000;
-
-fn millis(span: Duration) -> u64 {
-    u64::try_from(span.as_millis()).unwrap_or(u64::MAX / 8)
-}
 
 /// Reacts to state changes of openraft until it fails or the quorum is stopped.
 async fn follow_raft_state(
-    running: &RunningQuorum,
-    leadership: &watch::Sender<Leadership>,
+    running: &RunningVoter,
     mut stop: oneshot::Receiver<()>,
 ) -> Result<(), Fault> {
     let mut server = running.raft.server_metrics();
     let mut all_metrics = running.raft.metrics();
     let mut applied_leader = running.shared.applied_leader.subscribe();
     loop {
-        publish_leadership(running, leadership).await?;
+        publish_leadership(running).await?;
         tokio::select! {
             biased;
             _ = &mut stop => return Ok(()),
@@ -211,10 +277,7 @@ async fn follow_raft_state(
 
 /// Publishes the current leader. This node is published as leader only after its LeaderChange
 /// record is applied and no batch of an earlier leadership can reach the log any more.
-async fn publish_leadership(
-    running: &RunningQuorum,
-    leadership_tx: &watch::Sender<Leadership>,
-) -> Result<(), Fault> {
+async fn publish_leadership(running: &RunningVoter) -> Result<(), Fault> {
     let (leader, epoch) = {
         let server = running.raft.server_metrics();
         let now = server.borrow();
@@ -225,7 +288,7 @@ async fn publish_leadership(
         leader: leader.map(NodeId),
         epoch: LeaderEpoch(epoch),
     };
-    if next.leader == Some(this_node) && *leadership_tx.borrow() != next {
+    if next.leader == Some(this_node) && *running.shared.leadership.borrow() != next {
         let leader = this_node.0;
         let applied = *running.shared.applied_leader.borrow();
         if applied == (ElectedLeader { leader, epoch }) {
@@ -237,16 +300,15 @@ async fn publish_leadership(
     if next.leader != Some(this_node) {
         running.proposals.close();
     }
-    leadership_tx.send_if_modified(|now| {
-        let changed = *now != next;
-        *now = next;
-        changed
-    });
+    let address = next
+        .leader
+        .and_then(|leader| running.shared.voter_address(leader));
+    running.shared.publish_leader(next, address);
     Ok(())
 }
 
 /// Opens the append queue at the log end offset, after all earlier proposals.
-async fn open_proposal_queue(running: &RunningQuorum, epoch: i32) -> Result<(), Fault> {
+async fn open_proposal_queue(running: &RunningVoter, epoch: i32) -> Result<(), Fault> {
     running.proposals.close();
     let shared = Arc::clone(&running.shared);
     // openraft runs this closure behind all queued proposals, so the log end offset includes them.
@@ -259,7 +321,7 @@ async fn open_proposal_queue(running: &RunningQuorum, epoch: i32) -> Result<(), 
 
 /// Purges Raft entries before the second-newest snapshot, and deletes files beyond the retention
 /// limits. Runs after each snapshot, and at intervals while records are committed.
-async fn purge_and_delete_expired(running: &RunningQuorum) -> Result<(), Fault> {
+async fn purge_and_delete_expired(running: &RunningVoter) -> Result<(), Fault> {
     let shared = Arc::clone(&running.shared);
     let ids = snapshot::list(shared.disk, &shared.dir)?;
     let first = retention::log_start_snapshot(&ids);
@@ -270,22 +332,6 @@ async fn purge_and_delete_expired(running: &RunningQuorum) -> Result<(), Fault> 
     }
     let cleaned = tasks::spawn_blocking(move || retention::delete_expired(&shared)).await;
     cleaned.unwrap_or(Err(Fault::Ended))
-}
-
-/// Stops openraft and the flusher, then closes the log. After a fault the log files stay as they
-/// are.
-async fn shut_down(running: &RunningQuorum, result: Result<(), Fault>) {
-    if let Err(fault) = result {
-        running.shared.report_fault(fault);
-    }
-    // `shutdown` fails only if openraft panicked, which was already reported.
-    let _ = running.raft.shutdown().await;
-    running.shared.flusher.stop();
-    if running.shared.fault.borrow().is_none()
-        && let Err(fault) = running.shared.log.lock().close()
-    {
-        running.shared.report_fault(fault);
-    }
 }
 
 /// Wraps an error of openraft in a fault.

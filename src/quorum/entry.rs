@@ -12,11 +12,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use openraft::entry::{FromAppData, RaftEntry, RaftPayload};
 use openraft::impls::OneshotResponder;
-use openraft::{CommittedLeaderId, LogId, Membership, RaftLogId, RaftTypeConfig, TokioRuntime};
+use openraft::{CommittedLeaderId, LogId, Membership, RaftLogId, RaftTypeConfig};
 
 use crate::base::{NodeId, Uuid};
 use crate::protocol::records::control::VoterEndpoint;
 
+use super::runtime::RaftRuntime;
 use super::snapshot::SnapshotId;
 
 /// The type parameters for openraft.
@@ -30,7 +31,7 @@ impl RaftTypeConfig for RaftTypes {
     type Node = Member;
     type Entry = Entry;
     type SnapshotData = SnapshotId;
-    type AsyncRuntime = TokioRuntime;
+    type AsyncRuntime = RaftRuntime;
     type Responder = OneshotResponder<Self>;
 }
 

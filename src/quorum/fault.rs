@@ -4,6 +4,8 @@ use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::client::HostAndPort;
+
 /// The reason why the quorum could not start or had to stop.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Fault {
@@ -32,7 +34,7 @@ pub(crate) enum Fault {
     #[error("the snapshot {path} cannot be read: {reason}")]
     Snapshot { path: PathBuf, reason: &'static str },
     /// A batch with a valid checksum contains a record that this release cannot read.
-    #[error("the record at offset {offset} of the metadata log cannot be read")]
+    #[error("the record at offset {offset} of the metadata log cannot be read: {source}")]
     Record {
         offset: i64,
         source: Box<dyn Error + Send + Sync>,
@@ -43,6 +45,21 @@ pub(crate) enum Fault {
         path: PathBuf,
         source: serde_json::Error,
     },
+    #[error(
+        "the controller at {address} belongs to another cluster than this node, whose cluster id \
+         is {ours} (INCONSISTENT_CLUSTER_ID)"
+    )]
+    OtherCluster { address: HostAndPort, ours: String },
+    #[error(
+        "the metadata log of the controllers differs from that of this node at offset {offset}, \
+         although it was committed up to {applied}: the controllers have lost records"
+    )]
+    Diverged { offset: i64, applied: i64 },
+    #[error(
+        "this controller is not among the voters, and this release adds none at run time: set \
+         controller.quorum.voters, or format all controllers with --initial-controllers"
+    )]
+    NotVoter,
     #[error("the metadata quorum stopped")]
     Consensus {
         source: Box<dyn Error + Send + Sync>,

@@ -6,13 +6,9 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::thread::JoinHandle;
-
-use parking_lot::Mutex;
 
 use crate::os::disk::File;
-use crate::os::tasks;
+use crate::os::job_thread::JobThread;
 
 /// The capacity of the job queue, which never fills up: openraft has one append in progress.
 const QUEUE: usize = 64;
@@ -22,8 +18,7 @@ pub(super) type SyncCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 #[derive(Debug)]
 pub(super) struct Flusher {
-    jobs: Mutex<Option<SyncSender<FlusherJob>>>,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    thread: JobThread<FlusherJob>,
 }
 
 /// A job for the flusher thread whose result nobody waits for.
@@ -36,60 +31,41 @@ enum FlusherJob {
 
 impl Flusher {
     pub(super) fn start() -> io::Result<Self> {
-        let (sender, jobs) = sync_channel(QUEUE);
-        let thread = tasks::spawn_thread("metadata-flusher", move || run_jobs(&jobs))?;
-        Ok(Self {
-            jobs: Mutex::new(Some(sender)),
-            thread: Mutex::new(Some(thread)),
-        })
+        let mut first_error = None;
+        let run = move |jobs| run_jobs(jobs, &mut first_error);
+        let thread = JobThread::start("metadata-flusher", QUEUE, run)?;
+        Ok(Self { thread })
     }
 
     /// Queues a sync of everything written to `file` so far.
     pub(super) fn sync_later(&self, file: Arc<File>, callback: SyncCallback) {
-        if let Some(FlusherJob::Sync(_, done)) = self.enqueue(FlusherJob::Sync(file, callback)) {
+        let queued = self.thread.enqueue(FlusherJob::Sync(file, callback));
+        if let Err(FlusherJob::Sync(_, done)) = queued {
             done(Err(io::ErrorKind::BrokenPipe.into()));
         }
     }
 
     /// Queues a job behind all earlier requests. The job is dropped if the thread has stopped.
     pub(super) fn run_later(&self, job: DiskJob) {
-        self.enqueue(FlusherJob::Run(job));
-    }
-
-    /// Queues a job, or returns it when the thread has stopped.
-    fn enqueue(&self, job: FlusherJob) -> Option<FlusherJob> {
-        let sender = self.jobs.lock().clone();
-        match sender {
-            Some(sender) => sender.send(job).err().map(|unsent| unsent.0),
-            None => Some(job),
-        }
+        let _ = self.thread.enqueue(FlusherJob::Run(job));
     }
 
     /// Stops the thread after all queued jobs are done.
     pub(super) fn stop(&self) {
-        drop(self.jobs.lock().take());
-        if let Some(thread) = self.thread.lock().take() {
-            // If the thread panicked, dropping its callbacks has already reported the failure.
-            let _ = thread.join();
-        }
+        self.thread.stop();
     }
 }
 
-fn run_jobs(jobs: &Receiver<FlusherJob>) {
-    let mut first_error = None;
-    while let Ok(first) = jobs.recv() {
-        let mut batch = vec![first];
-        batch.extend(jobs.try_iter());
-        if first_error.is_none() {
-            first_error = sync_all(&batch).err();
-        }
-        for job in batch {
-            match (job, &first_error) {
-                (FlusherJob::Sync(_, done), None) => done(Ok(())),
-                (FlusherJob::Sync(_, done), Some(error)) => done(Err(copy_error(error))),
-                (FlusherJob::Run(job), None) => job(),
-                (FlusherJob::Run(_), Some(_)) => {}
-            }
+fn run_jobs(batch: Vec<FlusherJob>, first_error: &mut Option<io::Error>) {
+    if first_error.is_none() {
+        *first_error = sync_all(&batch).err();
+    }
+    for job in batch {
+        match (job, &first_error) {
+            (FlusherJob::Sync(_, done), None) => done(Ok(())),
+            (FlusherJob::Sync(_, done), Some(error)) => done(Err(copy_error(error))),
+            (FlusherJob::Run(job), None) => job(),
+            (FlusherJob::Run(_), Some(_)) => {}
         }
     }
 }

@@ -13,7 +13,6 @@
 //! the committed offset, and an idle node should write nothing. So no such records are written, and
 //! the option has no effect.
 
-use std::future::ready;
 use std::sync::Arc;
 
 use futures_util::{FutureExt, TryFutureExt};
@@ -22,12 +21,13 @@ use openraft::raft::ClientWriteResult;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
-use crate::machine::journal::{CommitFuture, Journal, LeadershipLost};
+use crate::machine::journal::{CommitFuture, Journal, LeadershipLost, NotAppended};
 use crate::metadata::image::features::KRAFT_VERSION;
 use crate::metadata::record::Record;
 use crate::metadata::version::MetadataVersion;
 use crate::os::clock;
 use crate::os::tasks::Tasks;
+use crate::protocol::error::ErrorCode;
 use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::control::ControlRecord;
 
@@ -37,6 +37,8 @@ use super::entry::{Members, Proposal, RaftTypes, StaleFlag};
 /// The batch size from which on no further append is added to a batch
 /// (KafkaRaftClient.MAX_BATCH_SIZE_BYTES).
 const BATCH_BYTES: usize = 8 << 20;
+/// The largest append. A batch that does not fit into a request to other voters would block the log.
+const APPEND_BYTES_MAX: usize = 48 << 20;
 
 /// The queue of appends that are not yet proposed to openraft. It accepts appends only while this
 /// node leads.
@@ -44,6 +46,7 @@ const BATCH_BYTES: usize = 8 << 20;
 pub(super) struct ProposalQueue {
     state: Mutex<Option<AppendQueue>>,
     queued: Notify,
+    closed: Notify,
 }
 
 #[derive(Debug)]
@@ -82,6 +85,7 @@ impl ProposalQueue {
     /// lost.
     pub(super) fn close(&self) {
         *self.state.lock() = None;
+        self.closed.notify_waiters();
     }
 
     /// Accepts appends for the leadership of `epoch`, which starts at `offset`.
@@ -135,6 +139,8 @@ impl ProposalQueue {
 impl AppendQueue {
     /// Removes as many complete appends from the queue as fit into one batch, and builds the batch.
     fn take_batch(&mut self) -> Option<(Proposal, Vec<oneshot::Sender<()>>)> {
+        // A Kafka broker terminates if the records of a metadata batch have different timestamps.
+        let now_ms = self.queue.first()?.now_ms;
         let mut batch = BatchBuilder::new(0);
         let mut taken = 0;
         while let Some(append) = self.queue.get(taken)
@@ -145,15 +151,12 @@ impl AppendQueue {
             }
             for (key, value) in &append.records {
                 let key = key.as_ref().map(<[u8; 4]>::as_slice);
-                batch.append(append.now_ms, key, Some(value), &[]);
+                batch.append(now_ms, key, Some(value), &[]);
             }
             taken += 1;
             if append.is_control {
                 break;
             }
-        }
-        if taken == 0 {
-            return None;
         }
         let base_offset = self.proposed_until;
         self.proposed_until += i64::from(batch.records_count());
@@ -177,7 +180,13 @@ pub(super) async fn run_proposals(raft: Raft<RaftTypes>, queue: Arc<ProposalQueu
             () = queue.queued.notified() => {}
         }
         while let Some(sent) = queue.propose(&raft) {
-            if matches!(sent.response.await, Ok(Ok(_))) && !sent.stale.is_set() {
+            // openraft never responds for an entry of a former leader that a snapshot replaces.
+            let response = tokio::select! {
+                biased;
+                () = queue.closed.notified() => continue,
+                response = sent.response => response,
+            };
+            if matches!(response, Ok(Ok(_))) && !sent.stale.is_set() {
                 for done in sent.callers {
                     // Sending fails when the caller no longer waits.
                     let _ = done.send(());
@@ -212,6 +221,8 @@ pub(crate) struct QuorumJournal {
     metadata_version: MetadataVersion,
     /// The voter set to write when kraft.version is upgraded to 1.
     voters: Members,
+    /// The commit of the last append, until [`Journal::committed`] returns it.
+    last_append: Option<Committed>,
 }
 
 impl QuorumJournal {
@@ -228,12 +239,11 @@ impl QuorumJournal {
             end_offset,
             metadata_version,
             voters,
+            last_append: None,
         })
     }
 
-    fn push(&mut self, records: &[Record]) -> Result<CommitFuture, LeadershipLost> {
-        // Batches are committed in order, so waiting for the last one is enough.
-        let mut last = None;
+    fn push(&mut self, records: &[Record]) -> Result<(), NotAppended> {
         let mut rest = records;
         let is_upgrade = |record: &_| requested_kraft_version(record).is_some();
         while let Some(at) = rest.iter().position(is_upgrade) {
@@ -243,20 +253,17 @@ impl QuorumJournal {
                 self.push_metadata(before)?;
             }
             if let Some(version) = upgrade.first().and_then(requested_kraft_version) {
-                last = Some(self.push_upgrade(version)?);
+                self.push_upgrade(version)?;
             }
             rest = after;
         }
-        if !rest.is_empty() {
-            last = Some(self.push_metadata(rest)?);
+        match rest.is_empty() {
+            true => Ok(()),
+            false => self.push_metadata(rest),
         }
-        Ok(match last {
-            Some(committed) => Box::pin(committed.map_err(|_| LeadershipLost)),
-            None => Box::pin(ready(Ok(()))),
-        })
     }
 
-    fn push_metadata(&mut self, records: &[Record]) -> Result<Committed, LeadershipLost> {
+    fn push_metadata(&mut self, records: &[Record]) -> Result<(), NotAppended> {
         let records = records.iter().map(|record| {
             self.metadata_version = record.metadata_version().unwrap_or(self.metadata_version);
             (None, record.encode(self.metadata_version))
@@ -269,7 +276,10 @@ impl QuorumJournal {
         &mut self,
         records: Vec<(Option<[u8; 4]>, Vec<u8>)>,
         is_control: bool,
-    ) -> Result<Committed, LeadershipLost> {
+    ) -> Result<(), NotAppended> {
+        if records.iter().map(|(_, value)| value.len()).sum::<usize>() > APPEND_BYTES_MAX {
+            return Err(NotAppended::Refused(ErrorCode::PolicyViolation));
+        }
         let (done, committed) = oneshot::channel();
         let append = QueuedAppend {
             records,
@@ -277,13 +287,17 @@ impl QuorumJournal {
             now_ms: clock::wall_ms(),
             done,
         };
-        self.end_offset = self.queue.push(self.epoch, append)?;
-        Ok(committed)
+        self.end_offset = self
+            .queue
+            .push(self.epoch, append)
+            .map_err(|LeadershipLost| NotAppended::LeadershipLost)?;
+        self.last_append = Some(committed);
+        Ok(())
     }
 
     /// Queues the control records that upgrade kraft.version, as in Kafka
     /// (LeaderState.maybeAppendUpgradedKRaftVersion).
-    fn push_upgrade(&mut self, version: i16) -> Result<Committed, LeadershipLost> {
+    fn push_upgrade(&mut self, version: i16) -> Result<(), NotAppended> {
         let version = ControlRecord::KraftVersion(version);
         let (key, voters) = control::voters_record(&self.voters);
         let records = vec![(Some(version.key()), version.value()), (Some(key), voters)];
@@ -298,14 +312,30 @@ impl Journal for QuorumJournal {
         self.end_offset
     }
 
-    fn try_append(&mut self, records: &[Record]) -> Option<Result<CommitFuture, LeadershipLost>> {
-        Some(self.push(records))
-    }
-
-    fn append(
+    /// Queues the records. All of them get into one batch.
+    fn try_append(
         &mut self,
         records: &[Record],
-    ) -> impl Future<Output = Result<CommitFuture, LeadershipLost>> + Send {
-        ready(self.push(records))
+        _is_divisible: bool,
+    ) -> Option<Result<usize, NotAppended>> {
+        Some(self.push(records).map(|()| records.len()))
+    }
+
+    async fn append(
+        &mut self,
+        records: &[Record],
+        is_divisible: bool,
+    ) -> Result<usize, NotAppended> {
+        let appended = self.try_append(records, is_divisible);
+        appended.expect("queuing never waits")
+    }
+
+    /// Appends are committed in order, so waiting for the last one is enough. This node leads only
+    /// once it has applied everything that earlier leaders wrote.
+    fn committed(&mut self) -> CommitFuture {
+        match self.last_append.take() {
+            Some(committed) => Box::pin(committed.map_err(|_| LeadershipLost)),
+            None => Box::pin(std::future::ready(Ok(()))),
+        }
     }
 }

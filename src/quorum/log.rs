@@ -556,6 +556,11 @@ impl MetadataLog {
         self.base_voters.from_records || !self.voters.is_empty()
     }
 
+    /// Whether only the snapshot from formatting contains the voters, which brokers never fetch.
+    pub(super) fn lacks_initial_voters(&self) -> bool {
+        self.kraft_version() > 0 && self.voters.is_empty() && self.log_start.offset == 0
+    }
+
     pub(super) fn kraft_version(&self) -> i16 {
         self.kraft_version.load(Ordering::Acquire)
     }

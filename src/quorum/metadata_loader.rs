@@ -27,8 +27,6 @@ pub(crate) struct PublishedImage {
     pub(crate) image: Arc<MetadataImage>,
     /// The offset after the last record in the image.
     pub(crate) end_offset: i64,
-    /// The leader epoch of the last record in the image; 0 before the first record.
-    pub(crate) epoch: i32,
 }
 
 /// A new metadata image and its differences from the previous one.
@@ -45,32 +43,49 @@ pub(crate) struct ImageUpdate {
 #[derive(Debug)]
 pub(crate) struct ImageUpdates {
     images: watch::Receiver<PublishedImage>,
-    changes: Arc<Mutex<Changes>>,
+    pending: Arc<Mutex<PendingChanges>>,
     /// The metadata image of the previous update.
     last: Arc<MetadataImage>,
+}
+
+/// The changes since the last update that the receiver took.
+#[derive(Debug, Default)]
+struct PendingChanges {
+    changes: Changes,
+    /// Whether a snapshot has replaced the image, so that `changes` is incomplete.
+    is_image_replaced: bool,
 }
 
 impl ImageUpdates {
     /// Waits for the next metadata image; `None` after the quorum has stopped.
     pub(crate) async fn next(&mut self) -> Option<ImageUpdate> {
-        self.images.changed().await.ok()?;
-        // The image and its changes are updated under this lock, so they always match.
-        let (published, mut changes) = {
-            let mut changes = self.changes.lock();
-            let published = self.images.borrow_and_update().clone();
-            (published, std::mem::take(&mut *changes))
+        let (published, pending) = self.next_image().await?;
+        let changes = if pending.is_image_replaced {
+            Changes::between(&self.last, &published.image)
+        } else {
+            let mut changes = pending.changes;
+            changes.forget_unseen_topics(&self.last);
+            changes
         };
-        changes.forget_unseen_topics(&self.last);
         self.last = published.image.clone();
         Some(ImageUpdate { published, changes })
+    }
+
+    async fn next_image(&mut self) -> Option<(PublishedImage, PendingChanges)> {
+        self.images.changed().await.ok()?;
+        // The image and its changes are updated under this lock, so they always match.
+        let mut pending = self.pending.lock();
+        let published = self.images.borrow_and_update().clone();
+        Some((published, std::mem::take(&mut *pending)))
     }
 
     /// Waits for a metadata image with all records before `end_offset`, and skips the changes up to
     /// that image. Returns `None` after the quorum has stopped.
     pub(crate) async fn skip_to(&mut self, end_offset: i64) -> Option<PublishedImage> {
         loop {
-            let ImageUpdate { published, .. } = self.next().await?;
+            let (published, _) = self.next_image().await?;
             if published.end_offset >= end_offset {
+                self.last = published.image.clone();
                 return Some(published);
             }
         }
@@ -81,14 +96,14 @@ impl ImageUpdates {
 #[derive(Debug)]
 pub(super) struct ImagePublisher {
     published: watch::Sender<PublishedImage>,
-    changes: Arc<Mutex<Changes>>,
+    pending: Arc<Mutex<PendingChanges>>,
 }
 
 impl ImagePublisher {
     pub(super) fn new() -> Arc<Self> {
         Arc::new(Self {
             published: watch::Sender::new(PublishedImage::default()),
-            changes: Arc::default(),
+            pending: Arc::default(),
         })
     }
 
@@ -102,7 +117,7 @@ impl ImagePublisher {
         seen.mark_changed();
         ImageUpdates {
             images: seen,
-            changes: Arc::clone(&self.changes),
+            pending: Arc::clone(&self.pending),
             last: Arc::default(),
         }
     }
@@ -134,23 +149,24 @@ impl MetadataLoader {
         }
     }
 
-    /// Replaces the image with that of a snapshot and publishes it. Topics and options of the old
-    /// image that are missing from the new one count as changed, although no record removes them.
+    /// Replaces the image with that of a snapshot and publishes it.
     pub(super) fn load_snapshot(
         &mut self,
         id: SnapshotId,
         content: &SnapshotContent,
     ) -> Result<(), Fault> {
-        let mut changes = self.publisher.changes.lock();
-        let before = std::mem::take(&mut self.image);
-        changes.add_replaced_by_snapshot(&before, &content.records);
+        let mut image = MetadataImage::default();
         for (offset, record) in content.records.iter().enumerate() {
-            let replayed = self.image.replay_and_track(record, &mut changes);
+            let replayed = image.replay(record);
             replayed.map_err(|source| Fault::Record {
                 offset: i64::try_from(offset).unwrap_or(i64::MAX),
                 source: source.into(),
             })?;
         }
+        self.image = image;
+        let publisher = Arc::clone(&self.publisher);
+        let mut pending = publisher.pending.lock();
+        pending.is_image_replaced = true;
         let last_timestamp = content.last_timestamp;
         self.position = ImagePosition { id, last_timestamp };
         self.publish();
@@ -160,9 +176,9 @@ impl MetadataLoader {
     /// Applies committed batches and publishes the resulting metadata image.
     pub(super) fn replay_batches(&mut self, batches: &[&[u8]]) -> Result<(), Fault> {
         let publisher = Arc::clone(&self.publisher);
-        let mut changes = publisher.changes.lock();
+        let mut pending = publisher.pending.lock();
         for bytes in batches {
-            self.replay_batch(bytes, &mut changes)?;
+            self.replay_batch(bytes, &mut pending.changes)?;
         }
         self.publish();
         Ok(())
@@ -212,7 +228,6 @@ impl MetadataLoader {
         self.publisher.published.send_replace(PublishedImage {
             image: Arc::new(self.image.clone()),
             end_offset: self.position.id.end_offset,
-            epoch: self.position.id.epoch,
         });
     }
 
@@ -239,8 +254,9 @@ mod tests {
     fn apply_records<const N: usize>(loader: &mut MetadataLoader, records: [Record; N]) {
         let publisher = Arc::clone(&loader.publisher);
         for record in records {
-            let mut changes = publisher.changes.lock();
-            let replayed = loader.image.replay_and_track(&record, &mut changes);
+            let mut pending = publisher.pending.lock();
+            let changes = &mut pending.changes;
+            let replayed = loader.image.replay_and_track(&record, changes);
             replayed.unwrap();
             loader.position.id.end_offset += 1;
             loader.publish();

@@ -47,7 +47,7 @@ pub(super) fn open(settings: &Settings, disk: Disk) -> Result<OpenedLog, Fault> 
     };
     let saved = LogStartFile::read(disk, &dir)?;
     let mut log = MetadataLog::open(config, voters.clone(), first_offset_to_load(saved, newest))?;
-    if settings.voters.len() > 1 {
+    if log.members().nodes().count() > 1 {
         // Other voters count everything in this log as durable, but data read back after a restart
         // may never have been synced. A single voter needs no sync here: its first batch is synced,
         // and with it all earlier ones.

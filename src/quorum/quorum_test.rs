@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::{DirectoryId, LeaderEpoch, NodeId, Uuid};
-use crate::machine::journal::{CommitFuture, Journal, LeadershipLost};
+use crate::machine::journal::{CommitFuture, Journal, LeadershipLost, NotAppended};
 use crate::metadata::bootstrap::feature_records;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::Resource;
@@ -68,7 +68,8 @@ impl TestNode {
     }
 
     async fn append(&mut self, records: &[Record]) -> CommitFuture {
-        self.journal.append(records).await.unwrap()
+        self.journal.append(records, false).await.unwrap();
+        self.journal.committed()
     }
 
     async fn commit(&mut self, records: &[Record]) {
@@ -154,7 +155,7 @@ async fn a_new_node_leads_at_once_and_keeps_what_it_acknowledged() {
     assert_eq!(node.journal.end_offset(), 3);
     assert_eq!(option_value(&node.image(), "b"), Some(2));
     assert_eq!(*node.quorum.high_watermark().borrow(), 3);
-    let description = node.quorum.describe();
+    let description = node.quorum.describe().unwrap();
     assert_eq!(description.high_watermark, 3);
     assert_eq!(description.voters.len(), 1);
     assert_eq!(description.voters[0].log_end_offset, 3);
@@ -506,7 +507,10 @@ async fn kraft_version_is_upgraded_by_kafkas_control_records() {
     let node = TestNode::start_with(settings).await;
     assert_eq!(node.quorum.kraft_version(), 1);
     assert_eq!(option_value(&node.image(), "b"), Some(2));
-    assert_eq!(node.quorum.describe().voters[0].directory.0, Uuid::ONE);
+    assert_eq!(
+        node.quorum.describe().unwrap().voters[0].directory.0,
+        Uuid::ONE
+    );
     node.stop().await;
     assert!(read_file(dir.path(), "quorum-state").ends_with("\"data_version\":1}"));
 }
@@ -537,7 +541,7 @@ async fn wait_for_purge(node: &TestNode) -> i64 {
     for _ in 0..500 {
         let start = node.quorum.log_start_offset();
         let snapshots = node.quorum.newest_snapshot().unwrap();
-        if start > 100 && snapshots.is_some_and(|(id, _)| id.end_offset > 400) {
+        if start > 100 && snapshots.is_some_and(|id| id.end_offset > 400) {
             return start;
         }
         clock::sleep(Duration::from_millis(10)).await;
@@ -575,7 +579,6 @@ async fn an_image_update_covers_all_commits_since_the_previous_one() {
     assert_eq!(second.changes.configs.len(), 1);
     assert!(second.changes.partitions.is_empty());
     assert_eq!(second.published.end_offset, 265);
-    assert_eq!(second.published.epoch, 3);
     node.stop().await;
     assert!(updates.next().await.is_none());
 }
@@ -586,7 +589,7 @@ async fn a_journal_accepts_appends_only_in_its_own_leader_epoch() {
     let mut node = TestNode::start(dir.path()).await;
     assert!(node.quorum.open_journal(LeaderEpoch(7)).is_none());
     // A proposal from an earlier leadership is not written.
-    let running = &node.quorum.running;
+    let running = node.quorum.voter.as_ref().unwrap();
     let stale_flag = entry::StaleFlag::default();
     let stale = entry::Proposal {
         epoch: 0,
@@ -606,14 +609,20 @@ async fn a_journal_accepts_appends_only_in_its_own_leader_epoch() {
     reopen_journal(&mut node).await;
     node.set_option("a", 3).await;
     assert_eq!(option_value(&node.image(), "a"), Some(3));
-    node.quorum.running.proposals.close();
-    assert!(node.journal.append(&[option_record("a", 4)]).await.is_err());
+    node.quorum.voter.as_ref().unwrap().proposals.close();
+    let refused = node.journal.append(&[option_record("a", 4)], false).await;
+    assert_eq!(refused, Err(NotAppended::LeadershipLost));
     node.stop().await;
 }
 
 async fn reopen_journal(node: &mut TestNode) {
-    let end = node.quorum.running.shared.log.lock().end_offset();
-    node.quorum.running.proposals.open(node.epoch.0, end);
+    let end = node.quorum.shared.log.lock().end_offset();
+    node.quorum
+        .voter
+        .as_ref()
+        .unwrap()
+        .proposals
+        .open(node.epoch.0, end);
     node.journal = node.quorum.open_journal(node.epoch).unwrap().0;
 }
 
@@ -621,12 +630,12 @@ async fn reopen_journal(node: &mut TestNode) {
 async fn a_fault_stops_the_node() {
     let dir = TempDir::new();
     let mut node = TestNode::start(dir.path()).await;
-    let shared = &node.quorum.running.shared;
+    let shared = &node.quorum.shared;
     shared.report_fault(Fault::Ended);
     node.tasks.stopped().await;
     assert!(node.quorum.first_fault().borrow().is_some());
     // The pending append may succeed or fail; only `stop` must return the fault.
-    let _ = node.journal.append(&[option_record("a", 1)]).await;
+    let _ = node.journal.append(&[option_record("a", 1)], false).await;
     assert!(node.quorum.stop().await.is_err());
 }
 

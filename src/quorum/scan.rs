@@ -140,7 +140,8 @@ impl<'a> FileWindow<'a> {
         let end = self.start + self.bytes.len() as u64;
         let wanted = (position + size_min as u64).min(self.len);
         if position < self.start || wanted > end {
-            self.bytes.resize(size_min.max(WINDOW), 0);
+            let left = usize::try_from(self.len.saturating_sub(position)).unwrap_or(usize::MAX);
+            self.bytes.resize(size_min.max(WINDOW).min(left), 0);
             let read = self.file.read_at(&mut self.bytes, position)?;
             self.bytes.truncate(read);
             self.start = position;

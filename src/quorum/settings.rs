@@ -1,9 +1,11 @@
 //! The configuration of the metadata quorum.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::base::{DirectoryId, NodeId};
+use crate::client::{ClientError, Connection, HostAndPort, NodeConnector};
 use crate::metadata::record::Endpoint;
 use crate::protocol::records::control::VoterEndpoint;
 
@@ -22,6 +24,14 @@ pub(crate) struct Settings {
     pub(crate) cluster_id: String,
     /// controller.quorum.voters: the voters until the log or a snapshot contains a voter set.
     pub(crate) voters: Vec<NodeId>,
+    /// The addresses in controller.quorum.voters.
+    pub(crate) voter_addresses: BTreeMap<NodeId, HostAndPort>,
+    /// The value of controller.quorum.bootstrap.servers.
+    pub(crate) bootstrap_servers: Vec<HostAndPort>,
+    /// Whether this node is a controller. Other nodes only observe the log.
+    pub(crate) is_voter: bool,
+    /// Connects to the controller listeners of other nodes.
+    pub(crate) connector: NodeConnector,
     /// The controller listeners of this node, written with the voter set from kraft.version 1 on.
     pub(crate) endpoints: Vec<VoterEndpoint>,
     /// The value of metadata.log.segment.bytes.
@@ -32,9 +42,22 @@ pub(crate) struct Settings {
     pub(crate) snapshot_interval: Duration,
     /// The limits for old snapshots and segments.
     pub(crate) retention: Retention,
-    /// controller.quorum.election.timeout.ms: a follower waits for its leader at least this long
-    /// and at most twice as long. A single voter ignores this value.
-    pub(crate) election_timeout: Duration,
+    pub(crate) timeouts: Timeouts,
+}
+
+/// The times in the options `controller.quorum.*`. A single voter needs none of them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Timeouts {
+    /// How long a follower waits for a request of its leader.
+    pub(crate) fetch: Duration,
+    /// How long a candidate waits for votes, on average.
+    pub(crate) election: Duration,
+    /// The longest average delay between two pre-votes.
+    pub(crate) election_backoff_max: Duration,
+    /// How long a node waits for a response.
+    pub(crate) request: Duration,
+    /// The first delay after a failed request.
+    pub(crate) retry_backoff: Duration,
 }
 
 impl Settings {
@@ -46,6 +69,10 @@ impl Settings {
             dir,
             cluster_id: String::new(),
             voters: vec![node_id],
+            voter_addresses: BTreeMap::new(),
+            bootstrap_servers: Vec::new(),
+            is_voter: true,
+            connector: NodeConnector::new("CONTROLLER", None),
             endpoints: Vec::new(),
             segment_bytes: 1 << 30,
             bytes_between_snapshots: 20 << 20,
@@ -54,8 +81,37 @@ impl Settings {
                 bytes: Some(100 << 20),
                 age_ms: Some(7 * 24 * 3600 * 1000),
             },
-            election_timeout: Duration::from_millis(300),
+            timeouts: Timeouts {
+                fetch: Duration::from_secs(2),
+                election: Duration::from_secs(1),
+                election_backoff_max: Duration::from_secs(1),
+                request: Duration::from_secs(2),
+                retry_backoff: Duration::from_millis(20),
+            },
         }
+    }
+
+    /// Whether a snapshot is due after this many bytes of records and this time since the last one.
+    pub(super) fn is_snapshot_due(&self, bytes: u64, age: Duration) -> bool {
+        let is_old = !self.snapshot_interval.is_zero() && age >= self.snapshot_interval;
+        bytes >= self.bytes_between_snapshots || (bytes > 0 && is_old)
+    }
+
+    pub(super) fn client_id(&self) -> String {
+        format!("raft-client-{}", self.node_id)
+    }
+
+    /// Opens a connection to a controller.
+    pub(super) async fn connect(&self, address: &HostAndPort) -> Result<Connection, ClientError> {
+        let client_id = self.client_id();
+        self.connector
+            .connect(
+                &address.host,
+                address.port,
+                &client_id,
+                self.timeouts.request,
+            )
+            .await
     }
 
     /// Sets the controller listeners of this node.

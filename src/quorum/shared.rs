@@ -11,11 +11,13 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tracing::error;
 
-use crate::base::NodeId;
+use crate::base::{LeaderEpoch, NodeId};
+use crate::client::{ControllerLocation, HostAndPort};
 use crate::os::disk::Disk;
 
 use super::entry::{Member, Members, StorageError};
 use super::fault::Fault;
+use super::fetches::Observers;
 use super::flusher::Flusher;
 use super::log::{MetadataLog, VoterInfo};
 use super::metadata_loader::ImagePublisher;
@@ -33,6 +35,10 @@ pub(super) struct Shared {
     pub(super) kraft_version: Arc<AtomicI16>,
     pub(super) flusher: Flusher,
     pub(super) images: Arc<ImagePublisher>,
+    pub(super) leadership: watch::Sender<Leadership>,
+    /// The leader with its address.
+    pub(super) location: watch::Sender<Option<ControllerLocation>>,
+    pub(super) observers: Mutex<Observers>,
     /// The high watermark: the offset after the last record known to be committed.
     pub(super) high_watermark: watch::Sender<i64>,
     /// The leader and epoch of the newest LeaderChange record that was applied.
@@ -46,6 +52,16 @@ pub(super) struct Shared {
     /// Wakes the quorum thread to delete snapshots and segments beyond the retention limits.
     pub(super) cleaning_due: Notify,
     pub(super) fault: watch::Sender<Option<Arc<Fault>>>,
+}
+
+/// The leader and leader epoch of the metadata quorum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Leadership {
+    /// The leader, if known. This node appears as leader only after it has applied all earlier
+    /// records.
+    pub(crate) leader: Option<NodeId>,
+    /// The leader epoch, or the epoch of the current election.
+    pub(crate) epoch: LeaderEpoch,
 }
 
 /// A leader and the epoch in which it became leader.
@@ -94,6 +110,48 @@ impl Shared {
         let id = settings.node_id.0;
         let member = Member::new(settings.directory_id.0, settings.endpoints.clone());
         Members::new(vec![[id].into()], BTreeMap::from([(id, member)]))
+    }
+
+    /// Publishes the leader. A single node without a controller listener has no address.
+    pub(super) fn publish_leader(&self, next: Leadership, address: Option<HostAndPort>) {
+        if self
+            .leadership
+            .send_if_modified(|now| std::mem::replace(now, next) != next)
+        {
+            let (epoch, address) = (next.epoch, address.unwrap_or_default());
+            self.location
+                .send_replace(
+                    next.leader
+                        .map(|id| ControllerLocation { id, epoch, address }),
+                );
+        }
+    }
+
+    /// The voters without this node.
+    pub(super) fn other_voters(&self) -> Vec<NodeId> {
+        let voters = self.log.lock().members().voter_ids().map(NodeId);
+        voters.filter(|id| *id != self.settings.node_id).collect()
+    }
+
+    /// The address of a voter in the options, or else in the log.
+    pub(super) fn voter_address(&self, voter: NodeId) -> Option<HostAndPort> {
+        let settings = &self.settings;
+        if let Some(address) = settings.voter_addresses.get(&voter) {
+            return Some(address.clone());
+        }
+        let log = self.log.lock();
+        let recorded = log.members().get_node(&voter.0)?.endpoints.iter();
+        let own = settings
+            .endpoints
+            .iter()
+            .filter(|_| voter == settings.node_id);
+        let endpoint = recorded
+            .chain(own)
+            .find(|it| it.name == settings.connector.listener_name())?;
+        Some(HostAndPort {
+            host: endpoint.host.clone(),
+            port: endpoint.port,
+        })
     }
 
     pub(super) fn is_only_member(&self) -> bool {

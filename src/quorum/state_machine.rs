@@ -1,7 +1,7 @@
 //! openraft's state machine: applies committed batches to the metadata image and writes snapshots.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use openraft::storage::RaftStateMachine;
 use openraft::{OptionalSend, RaftSnapshotBuilder, Snapshot, SnapshotMeta, StoredMembership};
@@ -24,21 +24,11 @@ use super::snapshot::{self, SnapshotHeader, SnapshotId};
 type RaftSnapshotMeta = SnapshotMeta<i32, Member>;
 type StoredMembers = StoredMembership<i32, Member>;
 
-/// The limits after which a new snapshot is written
-/// (metadata.log.max.record.bytes.between.snapshots and metadata.log.max.snapshot.interval.ms).
-/// They are checked only after a commit, because an idle log needs no new snapshot.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct SnapshotSchedule {
-    pub(super) bytes: u64,
-    pub(super) interval: Duration,
-}
-
 #[derive(Debug)]
 pub(super) struct StateMachine {
     shared: Arc<Shared>,
     loader: MetadataLoader,
     applied: Option<EntryId>,
-    schedule: SnapshotSchedule,
     bytes_since_snapshot: u64,
     last_snapshot: Instant,
     last_cleaning: Instant,
@@ -46,11 +36,7 @@ pub(super) struct StateMachine {
 
 impl StateMachine {
     /// Starts with the newest snapshot if the loader has one, otherwise with an empty image.
-    pub(super) fn new(
-        shared: Arc<Shared>,
-        loader: MetadataLoader,
-        schedule: SnapshotSchedule,
-    ) -> Self {
+    pub(super) fn new(shared: Arc<Shared>, loader: MetadataLoader) -> Self {
         let end = loader.position().id.end_offset;
         let before = shared.log.lock().index_and_epoch_before(end);
         shared.high_watermark.send_replace(end);
@@ -58,7 +44,6 @@ impl StateMachine {
             applied: before.map(|(index, epoch)| log_id(epoch, index)),
             shared,
             loader,
-            schedule,
             bytes_since_snapshot: 0,
             last_snapshot: clock::now(),
             last_cleaning: clock::now(),
@@ -86,9 +71,12 @@ impl StateMachine {
         Ok(())
     }
 
+    /// This is checked only after a commit, because an idle log needs no new snapshot.
     fn is_snapshot_due(&self) -> bool {
         let waited = clock::now().saturating_duration_since(self.last_snapshot);
-        self.bytes_since_snapshot >= self.schedule.bytes || waited >= self.schedule.interval
+        self.shared
+            .settings
+            .is_snapshot_due(self.bytes_since_snapshot, waited)
     }
 }
 

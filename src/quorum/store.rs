@@ -78,7 +78,8 @@ impl LogStore {
             EntryContent::Stored(bytes, _) => return bytes.into(),
             EntryContent::Blank => {
                 let leader = self.shared.settings.node_id.0;
-                control::leader_change_batch(leader, log.members(), now_ms)
+                let version = log.lacks_initial_voters().then(|| log.kraft_version());
+                control::leader_change_batch(leader, log.members(), version, now_ms)
             }
             EntryContent::Membership(members) => {
                 control::membership_batch(&members, log.kraft_version(), now_ms)

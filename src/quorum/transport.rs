@@ -1,204 +1,114 @@
-//! Communication between voters: openraft's network on top of [`VoterTransport`], and the
-//! processing of requests from other voters.
+//! Requests to other voters: openraft's network on top of [`VoterTransport`].
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::future::Future;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use openraft::error::{Fatal, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
+use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
 };
-use openraft::{OptionalSend, Raft, Snapshot, StoredMembership, Vote};
+use openraft::{OptionalSend, Snapshot, Vote};
 use parking_lot::Mutex;
+use tokio::sync::watch;
+use tracing::{info, warn};
 
 use crate::base::NodeId;
 use crate::os::clock;
-use crate::protocol::codec::{self, Field, Malformed};
-use crate::protocol::records::batch::Batches;
+use crate::protocol::codec::{self, Field};
 
-use super::control;
-use super::driver::consensus_fault;
-use super::entry::{Entry, EntryContent, EntryId, Member, RaftTypes, log_id};
-use super::fault::{Fault, IoContext};
+use super::entry::{Entry, EntryId, Member, RaftTypes};
 use super::shared::Shared;
-use super::snapshot::{self, SnapshotId};
-use super::state_files::{LogStart, LogStartFile};
-use super::state_machine::raft_snapshot;
 use super::wire::{
-    self, AppendBatchesRequest, AppendBatchesResponse, GrantVoteRequest, GrantVoteResponse,
+    AppendBatchesRequest, AppendBatchesResponse, GrantVoteRequest, GrantVoteResponse,
     InstallSnapshotRequest, LogPosition, VoteState, VoterRequest,
 };
+
+/// The longest delay between two attempts to replicate to a voter that does not respond.
+const RETRY_DELAY_MAX: Duration = Duration::from_millis(500);
 
 /// The encoded response of another voter.
 pub(crate) type ResponseFuture = Pin<Box<dyn Future<Output = io::Result<Bytes>> + Send>>;
 
 /// Sends requests to other voters. The receiving node passes a request to
-/// `Quorum::handle_voter_request`, which returns the response.
+/// `QuorumView::handle_voter_request`, which returns the response.
 pub(crate) trait VoterTransport: Send + Sync + 'static {
     /// Sends a request to a voter and waits for the response.
     fn send_request(&self, voter: NodeId, message: Bytes) -> ResponseFuture;
 }
 
-/// The reason why a request of another voter is rejected.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum RejectedRequest {
-    #[error("the request is malformed")]
-    Malformed(#[from] Malformed),
-    #[error("the request comes from cluster {0}")]
-    Cluster(String),
-    /// The sender's Raft index for a batch belongs to another offset in this log.
-    #[error("the logs differ: batch {index} of the sender ends at offset {theirs}")]
-    Offsets { index: i64, theirs: i64 },
-    #[error(transparent)]
-    Fault(#[from] Fault),
-}
-
-/// The times of a voter's last response and of its last response with the whole log, in
-/// milliseconds since 1970; -1 when there was none.
-#[derive(Clone, Copy, Debug)]
+/// The last responses of a voter to the requests of this node.
+#[derive(Clone, Debug, Default)]
 pub(super) struct VoterActivity {
-    pub(super) last_response_ms: i64,
-    pub(super) last_caught_up_ms: i64,
+    pub(super) last_response: Option<Instant>,
+    /// The time of the last accepted append, in milliseconds since 1970.
+    pub(super) last_append_ms: Option<i64>,
+    /// The last time when the voter had the whole log, in milliseconds since 1970.
+    pub(super) last_caught_up_ms: Option<i64>,
+    /// Why the last request has failed. The same reason is logged only once in a row.
+    failure: Option<String>,
 }
 
-/// Creates the clients for other voters and processes their requests.
+/// Sends requests to the other voters, and creates openraft's clients for them.
 #[derive(Clone)]
 pub(super) struct Peers {
-    transport: Option<Arc<dyn VoterTransport>>,
+    transport: Arc<dyn VoterTransport>,
     shared: Arc<Shared>,
-    cluster_id: Arc<str>,
     activities: Arc<Mutex<BTreeMap<NodeId, VoterActivity>>>,
-}
-
-impl fmt::Debug for Peers {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Peers").finish_non_exhaustive()
-    }
+    returns: watch::Sender<()>,
 }
 
 impl Peers {
-    pub(super) fn new(
-        transport: Option<Arc<dyn VoterTransport>>,
-        shared: Arc<Shared>,
-        cluster_id: &str,
-    ) -> Self {
+    pub(super) fn new(transport: Arc<dyn VoterTransport>, shared: Arc<Shared>) -> Self {
         Self {
             transport,
             shared,
-            cluster_id: cluster_id.into(),
             activities: Arc::default(),
+            returns: watch::Sender::new(()),
         }
     }
 
     pub(super) fn activity(&self, voter: NodeId) -> VoterActivity {
-        let activity = self.activities.lock().get(&voter).copied();
-        activity.unwrap_or(VoterActivity {
-            last_response_ms: -1,
-            last_caught_up_ms: -1,
-        })
+        self.activities
+            .lock()
+            .get(&voter)
+            .cloned()
+            .unwrap_or_default()
     }
 
-    /// Processes a request from another voter and returns the encoded response.
-    pub(super) async fn handle_request(
+    /// Ends the delays before failed appends are sent again.
+    pub(super) fn voter_returned(&self) {
+        self.returns.send_replace(());
+    }
+
+    pub(super) async fn request<T: Field>(
         &self,
-        raft: &Raft<RaftTypes>,
-        message: &[u8],
-    ) -> Result<Bytes, RejectedRequest> {
-        let request = VoterRequest::decode(message)?;
-        if request.cluster_id() != &*self.cluster_id {
-            return Err(RejectedRequest::Cluster(request.cluster_id().to_owned()));
-        }
-        self.check_offsets(&request)?;
-        match request {
-            VoterRequest::Append(append) => {
-                let response = raft.append_entries(to_raft_request(append)).await;
-                let response = response.map_err(consensus_fault)?;
-                let response = AppendBatchesResponse::new(&response, &self.shared.log.lock());
-                Ok(wire::encode_response(&response))
-            }
-            VoterRequest::Vote(vote) => {
-                let request = VoteRequest::new(vote.vote.to_raft_vote(), vote.last.entry_id());
-                let response = raft.vote(request).await.map_err(consensus_fault)?;
-                let response = GrantVoteResponse::new(&response, &self.shared.log.lock());
-                Ok(wire::encode_response(&response))
-            }
-            VoterRequest::Install(install) => {
-                let vote = install.vote.to_raft_vote();
-                let snapshot = self.save_received_snapshot(&install)?;
-                let response = raft.install_full_snapshot(vote, snapshot).await;
-                let response = response.map_err(consensus_fault)?;
-                Ok(wire::encode_response(&VoteState::from(&response.vote)))
-            }
-        }
+        voter: NodeId,
+        request: &VoterRequest,
+    ) -> Result<T, Unreachable> {
+        let response = self.transport.send_request(voter, request.encode()).await;
+        let response =
+            response.and_then(|bytes| codec::decode(&bytes, 0, true).map_err(io::Error::other));
+        self.record_result(voter, response.as_ref().err().map(ToString::to_string));
+        response.map_err(|error| Unreachable::new(&error))
     }
 
-    fn check_offsets(&self, request: &VoterRequest) -> Result<(), RejectedRequest> {
-        let log = self.shared.log.lock();
-        let mut positions = request.log_positions().into_iter();
-        match positions.find(|position| !position.is_consistent_with(&log)) {
-            None => Ok(()),
-            Some(position) => Err(RejectedRequest::Offsets {
-                index: position.index,
-                theirs: position.end_offset,
-            }),
+    fn record_result(&self, voter: NodeId, failure: Option<String>) {
+        let mut activities = self.activities.lock();
+        let activity = activities.entry(voter).or_default();
+        if failure.is_none() {
+            activity.last_response = Some(clock::now());
         }
-    }
-
-    /// Saves a received snapshot and the new log start. Both are saved before openraft sees the
-    /// snapshot, because openraft purges the log before it hands over the snapshot.
-    pub(super) fn save_received_snapshot(
-        &self,
-        install: &InstallSnapshotRequest,
-    ) -> Result<Snapshot<RaftTypes>, Fault> {
-        let Shared { disk, dir, .. } = &*self.shared;
-        let id = SnapshotId {
-            end_offset: install.last.end_offset,
-            epoch: install.last.epoch,
-        };
-        let log_start = LogStart {
-            index: install.last.index.max(0).cast_unsigned() + 1,
-            offset: id.end_offset,
-            epoch: id.epoch,
-        };
-        let path = dir.join(id.file_name());
-        let content = match snapshot::parse(&install.file) {
-            Ok(content) => content,
-            Err(reason) => return Err(Fault::Snapshot { path, reason }),
-        };
-        let mut file = LogStartFile::read(*disk, dir)?;
-        file.pending = Some(log_start);
-        file.write(*disk, dir)?;
-        let written = disk.write_atomically(&path, &install.file);
-        written.context("write", &path)?;
-        let voters = content.voter_info(&self.shared.settings.voters);
-        let last = install.last.entry_id();
-        let members = StoredMembership::new(last, voters.voters.clone());
-        *self.shared.pending_install.lock() = Some((log_start, voters));
-        Ok(raft_snapshot(id, last, members))
-    }
-}
-
-fn to_raft_request(request: AppendBatchesRequest) -> AppendEntriesRequest<RaftTypes> {
-    let first = u64::try_from(request.before.index + 1).unwrap_or(0);
-    let batches = (first..).zip(Batches::new(&request.batches).flatten());
-    let entries = batches.map(|(index, batch)| {
-        let bytes = request.batches.slice_ref(batch.bytes());
-        Entry {
-            id: log_id(batch.header.partition_leader_epoch, index),
-            content: EntryContent::Stored(bytes, control::membership_in(&batch)),
+        match &failure {
+            same if *same == activity.failure => {}
+            Some(reason) => warn!("requests to controller {voter} fail: {reason}"),
+            None => info!("controller {voter} responds"),
         }
-    });
-    AppendEntriesRequest {
-        vote: request.vote.to_raft_vote(),
-        prev_log_id: request.before.entry_id(),
-        entries: entries.collect(),
-        leader_commit: request.committed.entry_id(),
+        activity.failure = failure;
     }
 }
 
@@ -207,7 +117,12 @@ impl RaftNetworkFactory<RaftTypes> for Peers {
 
     async fn new_client(&mut self, target: i32, _node: &Member) -> VoterClient {
         let (peers, voter) = (self.clone(), NodeId(target));
-        VoterClient { peers, voter }
+        VoterClient {
+            returns: peers.returns.subscribe(),
+            retry_delay: Duration::ZERO,
+            peers,
+            voter,
+        }
     }
 }
 
@@ -215,6 +130,9 @@ impl RaftNetworkFactory<RaftTypes> for Peers {
 pub(super) struct VoterClient {
     peers: Peers,
     voter: NodeId,
+    /// The delay before the next append, which grows with each failed one.
+    retry_delay: Duration,
+    returns: watch::Receiver<()>,
 }
 
 impl VoterClient {
@@ -223,13 +141,23 @@ impl VoterClient {
     }
 
     async fn request<T: Field>(&self, request: VoterRequest) -> Result<T, Unreachable> {
-        let Some(transport) = &self.peers.transport else {
-            let error = io::Error::from(io::ErrorKind::NotConnected);
-            return Err(Unreachable::new(&error));
+        self.peers.request(self.voter, &request).await
+    }
+
+    async fn append(
+        &mut self,
+        request: AppendBatchesRequest,
+    ) -> Result<AppendBatchesResponse, Unreachable> {
+        if !self.retry_delay.is_zero() {
+            let _ = tokio::time::timeout(self.retry_delay, self.returns.changed()).await;
+        }
+        let response = self.request(VoterRequest::Append(request)).await;
+        let step = self.peers.shared.settings.timeouts.retry_backoff;
+        self.retry_delay = match response {
+            Ok(_) => Duration::ZERO,
+            Err(_) => (self.retry_delay * 2 + step).min(RETRY_DELAY_MAX),
         };
-        let response = transport.send_request(self.voter, request.encode()).await;
-        let bytes = response.map_err(|error| Unreachable::new(&error))?;
-        codec::decode(&bytes, 0, true).map_err(|malformed| Unreachable::new(&malformed))
+        response
     }
 
     fn record_response(&self, response: &AppendEntriesResponse<i32>, last_entry: Option<EntryId>) {
@@ -237,16 +165,22 @@ impl VoterClient {
             return;
         }
         let newest = self.peers.shared.log.lock().last_index_and_epoch();
-        let mut activity = self.peers.activity(self.voter);
-        activity.last_response_ms = clock::wall_ms();
+        let mut activities = self.peers.activities.lock();
+        let activity = activities.entry(self.voter).or_default();
+        activity.last_append_ms = Some(clock::wall_ms());
         if last_entry.map(|id| id.index) >= newest.map(|(index, _)| index) {
-            activity.last_caught_up_ms = activity.last_response_ms;
+            activity.last_caught_up_ms = activity.last_append_ms;
         }
-        self.peers.activities.lock().insert(self.voter, activity);
     }
 }
 
 impl RaftNetwork<RaftTypes> for VoterClient {
+    fn backoff(&self) -> Backoff {
+        Backoff::new(std::iter::repeat(
+            self.peers.shared.settings.timeouts.retry_backoff,
+        ))
+    }
+
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<RaftTypes>,
@@ -255,14 +189,13 @@ impl RaftNetwork<RaftTypes> for VoterClient {
         let last_entry = rpc.entries.last().map(|entry| entry.id).or(rpc.prev_log_id);
         let batches = rpc.entries.iter().filter_map(Entry::stored_batch);
         let message = AppendBatchesRequest {
-            cluster_id: self.peers.cluster_id.to_string(),
+            cluster_id: self.peers.shared.settings.cluster_id.clone(),
             vote: (&rpc.vote).into(),
             before: self.log_position(rpc.prev_log_id),
             committed: self.log_position(rpc.leader_commit),
             batches: batches.collect::<Vec<_>>().concat().into(),
         };
-        let response: AppendBatchesResponse = self.request(VoterRequest::Append(message)).await?;
-        let response = response.to_raft();
+        let response = self.append(message).await?.to_raft();
         self.record_response(&response, last_entry);
         Ok(response)
     }
@@ -273,7 +206,7 @@ impl RaftNetwork<RaftTypes> for VoterClient {
         _option: RPCOption,
     ) -> Result<VoteResponse<i32>, RPCError<i32, Member, RaftError<i32>>> {
         let message = GrantVoteRequest {
-            cluster_id: self.peers.cluster_id.to_string(),
+            cluster_id: self.peers.shared.settings.cluster_id.clone(),
             vote: (&rpc.vote).into(),
             last: self.log_position(rpc.last_log_id),
         };
@@ -294,7 +227,7 @@ impl RaftNetwork<RaftTypes> for VoterClient {
         let mut last = self.log_position(snapshot.meta.last_log_id);
         last.end_offset = snapshot.snapshot.end_offset;
         let message = InstallSnapshotRequest {
-            cluster_id: self.peers.cluster_id.to_string(),
+            cluster_id: self.peers.shared.settings.cluster_id.clone(),
             vote: (&vote).into(),
             last,
             file: file.into(),

@@ -9,27 +9,32 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use crate::base::{DirectoryId, LeaderEpoch, NodeId, Uuid};
 use crate::machine::journal::Journal;
 use crate::os::clock;
 use crate::os::disk::{Disk, TempDir};
+use crate::os::random::TestRng;
 use crate::os::tasks::Tasks;
 
 use super::quorum_test::option_record;
 use super::transport::{ResponseFuture, VoterTransport};
-use super::{Quorum, Settings};
+use super::wire::{AppendBatchesRequest, LogPosition, VoteState, VoterRequest};
+use super::{Quorum, Settings, control};
 
-/// Passes requests between the running voters of one process.
+/// Passes requests between the running voters of one process. Its channel stands for the
+/// connections of one voter.
 #[derive(Clone, Default)]
-struct LocalTransport(Arc<Mutex<BTreeMap<i32, Arc<Quorum>>>>);
+struct LocalTransport(Arc<Mutex<BTreeMap<i32, Arc<Quorum>>>>, watch::Sender<()>);
 
 impl VoterTransport for LocalTransport {
     fn send_request(&self, voter: NodeId, message: Bytes) -> ResponseFuture {
         let receiver = self.0.lock().get(&voter.0).cloned();
+        let connection = self.1.subscribe();
         Box::pin(async move {
             let receiver = receiver.ok_or(io::ErrorKind::ConnectionRefused)?;
-            let response = receiver.handle_voter_request(&message).await;
+            let response = receiver.handle_voter_request(message, connection).await;
             response.map_err(io::Error::other)
         })
     }
@@ -42,7 +47,7 @@ impl LocalTransport {
             dir: dir.join(id.to_string()),
             ..Settings::single_voter(NodeId(id), DirectoryId(Uuid::ONE), dir.to_owned())
         };
-        let transport: Arc<dyn VoterTransport> = Arc::new(self.clone());
+        let transport: Arc<dyn VoterTransport> = Arc::new(Self(self.0.clone(), Default::default()));
         let started = Quorum::start(settings, Disk, &Tasks::new(), Some(transport)).await;
         self.0.lock().insert(id, Arc::new(started.unwrap()));
     }
@@ -74,13 +79,35 @@ impl LocalTransport {
 
 async fn append_option(quorum: &Quorum, epoch: LeaderEpoch, value: i32) {
     let (mut journal, _) = quorum.open_journal(epoch).unwrap();
-    let committed = journal.append(&[option_record("a", value)]).await;
-    committed.unwrap().await.unwrap();
+    let record = option_record("a", value);
+    journal.append(&[record], false).await.unwrap();
+    journal.committed().await.unwrap();
 }
 
 fn read_log(dir: &Path, id: i32) -> Vec<u8> {
     let name = "__cluster_metadata-0/00000000000000000000.log";
     fs::read(dir.join(id.to_string()).join(name)).unwrap()
+}
+
+#[tokio::test]
+async fn a_leader_is_elected_again_after_one_has_resigned() {
+    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    for id in 1..=2 {
+        voters.start(dir.path(), id).await;
+    }
+    let (quorum, leader, epoch) = voters.wait_for_leader().await;
+    let mut leadership = quorum.leadership();
+    drop(quorum);
+    let follower = 3 - leader;
+    voters.stop(follower).await;
+    leadership.wait_for(|now| now.epoch > epoch).await.unwrap();
+    voters.start(dir.path(), follower).await;
+    let (quorum, _, epoch) = voters.wait_for_leader().await;
+    append_option(&quorum, epoch, 0).await;
+    drop(quorum);
+    for id in 1..=2 {
+        voters.stop(id).await;
+    }
 }
 
 #[tokio::test]
@@ -94,7 +121,7 @@ async fn three_voters_have_equal_logs_after_a_leader_failure() {
     for value in 0..20 {
         append_option(&quorum, epoch, value).await;
     }
-    assert_eq!(quorum.describe().voters.len(), 3);
+    assert_eq!(quorum.describe().unwrap().voters.len(), 3);
     drop(quorum);
     voters.stop(first).await;
     let (quorum, _, next) = voters.wait_for_leader().await;
@@ -116,4 +143,85 @@ async fn three_voters_have_equal_logs_after_a_leader_failure() {
     }
     assert_eq!(read_log(dir.path(), 1), read_log(dir.path(), 2));
     assert_eq!(read_log(dir.path(), 2), read_log(dir.path(), 3));
+}
+
+/// The request with which leader 2 of epoch 1 sends its first two batches.
+fn first_append() -> AppendBatchesRequest {
+    let batches = [0, 1].map(|offset| {
+        let mut batch = control::no_op_batch(Default::default(), 0);
+        control::set_offset_and_epoch(&mut batch, offset, 1);
+        batch
+    });
+    AppendBatchesRequest {
+        vote: VoteState {
+            epoch: 1,
+            leader: 2,
+            voted: -1,
+        },
+        batches: batches.concat().into(),
+        ..Default::default()
+    }
+}
+
+impl LocalTransport {
+    async fn append_to_first_voter(&self, request: AppendBatchesRequest) -> io::Result<Bytes> {
+        self.send_request(NodeId(1), VoterRequest::Append(request).encode())
+            .await
+    }
+}
+
+#[tokio::test]
+async fn a_voter_refuses_batches_with_any_changed_or_missing_byte() {
+    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    voters.start(dir.path(), 1).await;
+    let intact = first_append().batches;
+    for at in 0..intact.len() {
+        let mut changed = intact.to_vec();
+        changed[at] ^= 0x40;
+        let cut = (at % (intact.len() / 2) != 0).then(|| intact.slice(..at));
+        for batches in cut.into_iter().chain([changed.into()]) {
+            let request = AppendBatchesRequest {
+                batches,
+                ..first_append()
+            };
+            assert!(
+                voters.append_to_first_voter(request).await.is_err(),
+                "byte {at}"
+            );
+        }
+    }
+    assert!(read_log(dir.path(), 1).is_empty());
+    voters.append_to_first_voter(first_append()).await.unwrap();
+    voters.stop(1).await;
+    assert_eq!(read_log(dir.path(), 1), intact);
+}
+
+#[tokio::test]
+async fn a_voter_keeps_committed_batches_whatever_a_request_contains() {
+    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    voters.start(dir.path(), 1).await;
+    let committed = LogPosition {
+        index: 1,
+        epoch: 1,
+        end_offset: 2,
+    };
+    let request = AppendBatchesRequest {
+        committed,
+        ..first_append()
+    };
+    voters.append_to_first_voter(request.clone()).await.unwrap();
+    let mut high_watermark = voters.0.lock()[&1].high_watermark();
+    high_watermark.wait_for(|end| *end == 2).await.unwrap();
+    let intact = VoterRequest::Append(request).encode();
+    let mut random = TestRng(19);
+    for _ in 0..3000 {
+        let mut message = intact.to_vec();
+        for _ in 0..=random.next_below(3) {
+            // The fields before the batches and the first batch header have no checksum.
+            message[random.next_below(80)] = [0, 1, 2, 3, 0x7f, 0xff][random.next_below(6)];
+        }
+        let _ = voters.send_request(NodeId(1), message.into()).await;
+    }
+    voters.stop(1).await;
+    assert_eq!(read_log(dir.path(), 1), first_append().batches);
 }

@@ -38,6 +38,22 @@ message! {
         batches: Bytes,
     }
 
+    /// The question whether the receiver would vote for the sender (KIP-996).
+    pub(super) struct PreVoteRequest {
+        cluster_id: String,
+        candidate: i32,
+        last_epoch: i32,
+        end_offset: i64,
+    }
+
+    /// The response to a pre-vote, with the leader that the voter is in contact with, if any.
+    pub(super) struct PreVoteResponse {
+        granted: bool,
+        leader: i32 = -1,
+        end_offset: i64,
+        is_catching_up: bool,
+    }
+
     /// A request of a candidate for a vote.
     pub(super) struct GrantVoteRequest {
         cluster_id: String,
@@ -75,6 +91,7 @@ pub(super) enum VoterRequest {
     Append(AppendBatchesRequest),
     Vote(GrantVoteRequest),
     Install(InstallSnapshotRequest),
+    PreVote(PreVoteRequest),
 }
 
 impl VoterRequest {
@@ -83,6 +100,7 @@ impl VoterRequest {
             Self::Append(message) => encode_with_type(0, message),
             Self::Vote(message) => encode_with_type(1, message),
             Self::Install(message) => encode_with_type(2, message),
+            Self::PreVote(message) => encode_with_type(3, message),
         }
     }
 
@@ -92,6 +110,7 @@ impl VoterRequest {
             0 => codec::decode(body, 0, true).map(Self::Append),
             1 => codec::decode(body, 0, true).map(Self::Vote),
             2 => codec::decode(body, 0, true).map(Self::Install),
+            3 => codec::decode(body, 0, true).map(Self::PreVote),
             _ => Err(Malformed::Unknown),
         }
     }
@@ -102,7 +121,36 @@ impl VoterRequest {
             Self::Append(message) => &message.cluster_id,
             Self::Vote(message) => &message.cluster_id,
             Self::Install(message) => &message.cluster_id,
+            Self::PreVote(message) => &message.cluster_id,
         }
+    }
+
+    /// The node id of the sender.
+    pub(super) fn sender(&self) -> i32 {
+        match self {
+            Self::Append(message) => message.vote.leader,
+            Self::Vote(message) => message.vote.voted,
+            Self::Install(message) => message.vote.leader,
+            Self::PreVote(message) => message.candidate,
+        }
+    }
+
+    /// Whether a voter can have these epochs and log positions, and can count on from them.
+    pub(super) fn has_possible_numbers(&self) -> bool {
+        let epoch = match self {
+            Self::Append(message) => message.vote.epoch,
+            Self::Vote(message) if message.vote.leader < 0 => message.vote.epoch,
+            Self::Install(message) if message.last.index >= 0 && message.last.end_offset > 0 => {
+                message.vote.epoch
+            }
+            Self::Vote(_) | Self::Install(_) => return false,
+            Self::PreVote(_) => return true,
+        };
+        let is_possible = |at: &&LogPosition| {
+            at.index < 0
+                || ((0..=epoch).contains(&at.epoch) && at.index.max(at.end_offset) < i64::MAX / 2)
+        };
+        (1..i32::MAX / 2).contains(&epoch) && self.log_positions().iter().all(is_possible)
     }
 
     /// The log positions on which sender and receiver must agree.
@@ -111,6 +159,7 @@ impl VoterRequest {
             Self::Append(message) => vec![&message.before, &message.committed],
             Self::Vote(message) => vec![&message.last],
             Self::Install(message) => vec![&message.last],
+            Self::PreVote(_) => Vec::new(),
         }
     }
 }
@@ -176,7 +225,8 @@ impl LogPosition {
             return true;
         };
         let batch = log.position_of(id.index);
-        let is_same_batch = batch.is_none_or(|batch| batch.epoch == self.epoch);
+        let epoch = batch.map_or_else(|| log.log_start().epoch, |batch| batch.epoch);
+        let is_same_batch = epoch == self.epoch;
         let ours = log.end_offset_of(id.index).unwrap_or(self.end_offset);
         !is_same_batch || self.end_offset < 0 || ours == self.end_offset
     }

@@ -1,7 +1,7 @@
 //! Queues work for the background maintenance: checkpoints after appends, flushes, removal of
 //! deleted files, and handling of failed operations.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::{error, warn};
 
-use super::partition_rounds::ChangedPartitions;
+use super::changed_partitions::{ChangedPartitions, PartitionKey};
 use crate::base::TopicPartition;
 use crate::base::timers::Timers;
 use crate::log::dirs::log_dir::DeletedDir;
@@ -36,6 +36,25 @@ pub(crate) struct BackgroundWork {
     pub(super) cleaning: ChangedPartitions,
     /// Partitions with the state of producers, which expires.
     pub(super) producers: ChangedPartitions,
+    /// Partitions with a proposal for their ISR that is not on its way to the controller.
+    pub(super) isr_proposals: ChangedPartitions,
+    /// Signals that this node leads a partition with followers, whose lag has to be checked.
+    pub(super) has_followers: Notify,
+    pub(super) dir_assignments: DirAssignments,
+}
+
+/// Replicas whose log directory has to be reported to the controller.
+#[derive(Debug, Default)]
+pub(super) struct DirAssignments {
+    pub(super) unreported: Mutex<BTreeSet<PartitionKey>>,
+    pub(super) wake: Notify,
+}
+
+impl DirAssignments {
+    pub(super) fn insert(&self, key: PartitionKey) {
+        self.unreported.lock().insert(key);
+        self.wake.notify_one();
+    }
 }
 
 /// Files that were renamed as deleted and are removed from the disk later.

@@ -1,11 +1,9 @@
 //! Statistics of log compaction (the MBeans of LogCleaner and LogCleanerManager).
 
 use std::path::PathBuf;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::config::duration_from_ms;
-use super::manager::ReplicaManager;
 use crate::log::clean::cleaner::CompactionStats;
 use crate::os::clock;
 
@@ -74,6 +72,14 @@ impl CleanerStatsRecorder {
         last.compaction_delay = last.compaction_delay.max(delay);
     }
 
+    /// The statistics without those of uncleanable logs.
+    pub(super) fn stats(&self) -> CleanerStats {
+        CleanerStats {
+            since_last_run: self.last_run.map(|at| clock::now().duration_since(at)),
+            ..self.last.clone()
+        }
+    }
+
     pub(super) fn record_io(&mut self, bytes: u64) {
         self.last.io_bytes += bytes;
     }
@@ -93,36 +99,5 @@ pub(super) fn recopy_percent(cleaned: &CompactionStats) -> f64 {
     match cleaned.bytes_read {
         0 => 0.0,
         read => as_percent(cleaned.bytes_written as f64 / read as f64),
-    }
-}
-
-impl ReplicaManager {
-    pub(crate) fn cleaner_stats(&self) -> CleanerStats {
-        let (mut stats, last_run) = {
-            let rounds = self.cleaner_stats.lock();
-            (rounds.last.clone(), rounds.last_run)
-        };
-        stats.since_last_run = last_run.map(|at| clock::now().duration_since(at));
-        stats.uncleanable = self
-            .dirs()
-            .dirs()
-            .iter()
-            .map(|dir| UncleanableLogs {
-                directory: dir.path().to_owned(),
-                ..UncleanableLogs::default()
-            })
-            .collect();
-        for partition in self.partitions() {
-            if !partition.is_uncleanable.load(Ordering::Acquire) {
-                continue;
-            }
-            let dir = partition.dir();
-            let mut all = stats.uncleanable.iter_mut();
-            if let Some(logs) = all.find(|it| it.directory == dir.path()) {
-                logs.partitions += 1;
-                logs.bytes += partition.reader().size();
-            }
-        }
-        stats
     }
 }

@@ -4,11 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::isr::IsrLimits;
+use crate::base::NodeId;
 use crate::config::options::{EffectiveOptions, Options};
 use crate::config::{BrokerConfig, CompressionType, OptionValues, TimestampType, TopicConfig};
 use crate::log::config::LogConfig;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::Resource;
+use crate::protocol::follower_fetch::FetchSettings;
 use crate::protocol::records::batch;
 use crate::protocol::records::compress::{Codec, Compression};
 
@@ -84,7 +87,7 @@ fn topic_compression(topic: &TopicConfig) -> Option<Compression> {
 #[derive(Clone, Debug)]
 pub(crate) struct PartitionConfig {
     pub(crate) log: Arc<LogConfig>,
-    pub(crate) min_in_sync: usize,
+    pub(crate) isr_limits: IsrLimits,
 }
 
 /// Computes the configuration of a topic's partitions. The topic's own settings come from `image`.
@@ -115,6 +118,35 @@ fn read_partition_config(
     let topic = current.config.topic_config(topic_overrides).ok()?;
     Some(PartitionConfig {
         log: Arc::new(log_config(&topic, &current.config)),
-        min_in_sync: usize::try_from(topic.min_insync_replicas).unwrap_or(1),
+        isr_limits: IsrLimits {
+            min_in_sync: usize::try_from(topic.min_insync_replicas).unwrap_or(1),
+            lag_max: duration_from_ms(current.config.replica_lag_time_max_ms),
+        },
     })
+}
+
+/// The options of the fetchers.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FetcherConfig {
+    pub(super) fetch: FetchSettings,
+    pub(super) wait_max: Duration,
+    pub(super) backoff_max: Duration,
+    pub(super) timeout: Duration,
+}
+
+impl FetcherConfig {
+    pub(super) fn new(follower: NodeId, broker_epoch: i64, config: &BrokerConfig) -> Self {
+        Self {
+            fetch: FetchSettings {
+                follower,
+                broker_epoch,
+                min_bytes: config.replica_fetch_min_bytes,
+                response_bytes_max: config.replica_fetch_response_max_bytes,
+                partition_bytes_max: config.replica_fetch_max_bytes,
+            },
+            wait_max: duration_from_ms(config.replica_fetch_wait_max_ms.into()),
+            backoff_max: duration_from_ms(config.replica_fetch_backoff_ms.max(1).into()),
+            timeout: duration_from_ms(config.replica_socket_timeout_ms.into()),
+        }
+    }
 }

@@ -3,23 +3,12 @@
 //! the metadata, which happens after its creation or a move. Failed log directories are reported
 //! after the replicas that were assigned away from them.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-use tokio::sync::Notify;
-
+use super::changed_partitions::PartitionKey;
 use super::manager::ReplicaManager;
 use super::partition::Partition;
-use super::partition_rounds::PartitionKey;
 use crate::base::{DirectoryId, TopicId};
-
-/// Replicas whose log directory has to be reported to the controller.
-#[derive(Debug, Default)]
-pub(super) struct DirAssignments {
-    unreported: Mutex<HashSet<PartitionKey>>,
-    pub(super) wake: Notify,
-}
 
 /// The log directories of replicas and the failed log directories to report to the controller.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -34,28 +23,24 @@ impl ReplicaManager {
     pub(super) fn report_dir_assignment(&self, partition: &Arc<Partition>) {
         let assigned_dir = partition.assigned_dir();
         if assigned_dir.is_some_and(|assigned| assigned != partition.dir_to_register()) {
-            self.dir_assignments
-                .unreported
-                .lock()
-                .insert(partition.key());
-            self.dir_assignments.wake.notify_one();
+            self.background.dir_assignments.insert(partition.key());
         }
     }
 
     /// Waits until there is a log directory change to report.
     pub(crate) async fn wait_for_dir_changes(&self) {
-        self.dir_assignments.wake.notified().await;
+        self.background.dir_assignments.wake.notified().await;
     }
 
     /// Takes the next report for the controller, with a limited number of replicas.
     pub(crate) fn take_dir_assignment_report(&self, replicas_max: usize) -> DirAssignmentReport {
-        let mut unreported = self.dir_assignments.unreported.lock();
+        let mut unreported = self.background.dir_assignments.unreported.lock();
         let keys: Vec<PartitionKey> = unreported.iter().copied().take(replicas_max).collect();
         for key in &keys {
             unreported.remove(key);
         }
         if !unreported.is_empty() {
-            self.dir_assignments.wake.notify_one();
+            self.background.dir_assignments.wake.notify_one();
         }
         drop(unreported);
         let assignment = |key: PartitionKey| {
@@ -73,7 +58,11 @@ impl ReplicaManager {
     /// Queues replicas again after their report could not be sent.
     pub(crate) fn requeue_dir_assignments(&self, replicas: &[(TopicId, i32, DirectoryId)]) {
         let keys = replicas.iter().map(|(topic, index, _)| (*topic, *index));
-        self.dir_assignments.unreported.lock().extend(keys);
-        self.dir_assignments.wake.notify_one();
+        self.background
+            .dir_assignments
+            .unreported
+            .lock()
+            .extend(keys);
+        self.background.dir_assignments.wake.notify_one();
     }
 }

@@ -9,30 +9,29 @@
 //! A new request cancels the move in any stage. The metadata names the new directory before the log
 //! is there: if the node stops in between, the old log is still found and the move resumes.
 
-use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::Notify;
+use parking_lot::MutexGuard;
 use tracing::{error, info, warn};
 
+use super::changed_partitions::PartitionKey;
+use super::fault::{DirMoveFault, PartitionFault};
 use super::manager::ReplicaManager;
 use super::partition::Partition;
-use super::partition_rounds::PartitionKey;
+use super::replica_move::{MoveStage, ReplicaMove};
 use super::throttler::Throttler;
 use crate::base::{DirectoryId, TopicPartition};
-use crate::log::dirs::layout;
 use crate::log::dirs::log_dir::{LogDir, NewLog};
 use crate::log::dirs::relocate::CopyError;
 use crate::log::dirs::{DirLookup, LogHandle};
 use crate::log::fault::Fault;
+use crate::log::layout;
 use crate::log::read::LogReader;
 use crate::metadata::image::MetadataImage;
+use crate::metadata::image::brokers::LOST;
 use crate::os::clock;
 use crate::os::tasks::{self, Tasks};
-use crate::protocol::error::ErrorCode;
 
 /// Number of bytes copied in one step; a larger batch is copied whole.
 const COPY_BYTES: usize = 1 << 20;
@@ -44,44 +43,6 @@ const NEAR_END_STEPS_MAX: usize = 4;
 const FLUSH_BYTES: u64 = 64 << 20;
 /// Delay before a move is retried after a temporary error such as a full disk.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
-/// Maximum number of remembered directories for partitions that do not exist yet.
-const PREFERRED_DIRS_MAX: usize = 10_000;
-
-#[derive(Debug)]
-pub(crate) struct ReplicaMove {
-    future_log: LogHandle,
-    stage: Mutex<MoveStage>,
-    is_over: AtomicBool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum MoveStage {
-    Copying,
-    AwaitingMetadata,
-    Registered,
-}
-
-impl ReplicaMove {
-    fn new(copy: LogHandle) -> Arc<Self> {
-        Arc::new(Self {
-            future_log: copy,
-            stage: Mutex::new(MoveStage::Copying),
-            is_over: AtomicBool::new(false),
-        })
-    }
-
-    fn stage(&self) -> MoveStage {
-        *self.stage.lock()
-    }
-
-    fn mark_ended(&self) {
-        self.is_over.store(true, Ordering::Release);
-    }
-
-    fn has_ended(&self) -> bool {
-        self.is_over.load(Ordering::Acquire)
-    }
-}
 
 impl Partition {
     pub(crate) fn is_moving(&self) -> bool {
@@ -97,6 +58,9 @@ impl Partition {
 
     /// The directory that the metadata should name: the new one once the future log has caught up.
     pub(super) fn dir_to_register(&self) -> DirectoryId {
+        if self.withdrawal.lock().is_active() {
+            return LOST;
+        }
         let moving = self.current_move.lock();
         match moving.as_ref() {
             Some(replica_move) if replica_move.stage() != MoveStage::Copying => {
@@ -104,57 +68,6 @@ impl Partition {
             }
             Some(_) | None => self.dir().id(),
         }
-    }
-}
-
-#[derive(Debug, Default)]
-pub(super) struct MoveQueue {
-    ready: Mutex<VecDeque<PartitionKey>>,
-    wake: Notify,
-    /// Requested log directories of partitions that do not exist on this node yet.
-    preferred_dirs: Mutex<HashMap<TopicPartition, DirectoryId>>,
-}
-
-impl MoveQueue {
-    fn enqueue(&self, key: PartitionKey) {
-        let mut ready = self.ready.lock();
-        if !ready.contains(&key) {
-            ready.push_back(key);
-        }
-        self.wake.notify_one();
-    }
-
-    async fn wait_for_next(&self) -> PartitionKey {
-        loop {
-            if let Some(key) = self.try_next() {
-                return key;
-            }
-            self.wake.notified().await;
-        }
-    }
-
-    fn try_next(&self) -> Option<PartitionKey> {
-        let mut ready = self.ready.lock();
-        let key = ready.pop_front();
-        if !ready.is_empty() {
-            self.wake.notify_one();
-        }
-        key
-    }
-
-    fn set_preferred_dir(&self, topic_partition: &TopicPartition, dir: DirectoryId) {
-        let mut preferred = self.preferred_dirs.lock();
-        if preferred.len() < PREFERRED_DIRS_MAX || preferred.contains_key(topic_partition) {
-            preferred.insert(topic_partition.clone(), dir);
-        }
-    }
-
-    /// Removes and returns the log directory that was requested before the partition existed.
-    pub(super) fn take_preferred_dir(
-        &self,
-        topic_partition: &TopicPartition,
-    ) -> Option<DirectoryId> {
-        self.preferred_dirs.lock().remove(topic_partition)
     }
 }
 
@@ -166,16 +79,15 @@ pub(super) enum MoveAttempt {
 }
 
 impl ReplicaManager {
-    /// Starts moving replicas to the directories at these paths. Returns an error code for each.
+    /// Starts moving replicas to the directories at these paths. Returns the result for each.
     pub(crate) fn alter_replica_log_dirs(
         &self,
         requests: &[(TopicPartition, String)],
-    ) -> Vec<ErrorCode> {
+    ) -> Vec<Result<(), DirMoveFault>> {
         let applied = self.applied_image.lock();
         let image = applied.clone().unwrap_or_default();
         let alter = |(name, path): &(TopicPartition, String)| {
-            let altered = self.alter_replica_log_dir(&image, name, path);
-            altered.err().unwrap_or(ErrorCode::None)
+            self.alter_replica_log_dir(&image, name, path)
         };
         requests.iter().map(alter).collect()
     }
@@ -185,34 +97,38 @@ impl ReplicaManager {
         image: &MetadataImage,
         topic_partition: &TopicPartition,
         path: &str,
-    ) -> Result<(), ErrorCode> {
+    ) -> Result<(), DirMoveFault> {
         if !layout::fits_future_dir_name(topic_partition) {
-            return Err(ErrorCode::InvalidTopicException);
+            return Err(DirMoveFault::NameTooLong);
         }
         let dir = match self.dirs().dir_at_path(path) {
             DirLookup::Online(dir) => dir,
-            DirLookup::Offline => return Err(ErrorCode::KafkaStorageError),
-            DirLookup::Unknown => return Err(ErrorCode::LogDirNotFound),
+            DirLookup::Offline => return Err(DirMoveFault::Offline),
+            DirLookup::Unknown => return Err(DirMoveFault::UnknownDir),
         };
         let topic = image.topics.topic_by_name(&topic_partition.topic);
-        let found = topic.map(|topic| self.partition_or_error(topic.id, topic_partition.partition));
+        let found = topic.map(|topic| self.hosted_partition(topic.id, topic_partition.partition));
         match found {
-            Some(Ok(partition)) if partition.is_offline() => Err(ErrorCode::KafkaStorageError),
+            Some(Ok(partition)) if partition.is_offline() => Err(DirMoveFault::Offline),
             Some(Ok(partition)) => self.start_move(&partition, &dir),
-            Some(Err(ErrorCode::KafkaStorageError)) => Err(ErrorCode::KafkaStorageError),
+            Some(Err(PartitionFault::Offline)) => Err(DirMoveFault::Offline),
             Some(Err(_)) | None => {
                 self.moves.set_preferred_dir(topic_partition, dir.id());
                 let is_known =
                     topic.is_some_and(|it| it.partitions.contains_key(&topic_partition.partition));
                 Err(match is_known {
-                    true => ErrorCode::ReplicaNotAvailable,
-                    false => ErrorCode::UnknownTopicOrPartition,
+                    true => DirMoveFault::NoReplica,
+                    false => DirMoveFault::UnknownPartition,
                 })
             }
         }
     }
 
-    fn start_move(&self, partition: &Arc<Partition>, dir: &Arc<LogDir>) -> Result<(), ErrorCode> {
+    fn start_move(
+        &self,
+        partition: &Arc<Partition>,
+        dir: &Arc<LogDir>,
+    ) -> Result<(), DirMoveFault> {
         let mut moving = partition.current_move.lock();
         let is_elsewhere = |current: &Arc<ReplicaMove>| current.future_log.dir.id() != dir.id();
         if moving.as_ref().is_some_and(is_elsewhere) {
@@ -225,7 +141,7 @@ impl ReplicaManager {
         }
         if self.dirs().has_offline() {
             // A future log of this partition may already exist in an offline directory.
-            return Err(ErrorCode::KafkaStorageError);
+            return Err(DirMoveFault::Offline);
         }
         let started = self.create_future_log(partition, dir, &mut moving);
         drop(moving);
@@ -235,7 +151,7 @@ impl ReplicaManager {
             if !fault.keeps_directory_online() {
                 self.take_dir_offline(dir, fault);
             }
-            ErrorCode::KafkaStorageError
+            DirMoveFault::NotStarted
         })
     }
 
@@ -273,6 +189,11 @@ impl ReplicaManager {
     pub(super) fn resume_move(&self, partition: &Arc<Partition>, future_log: LogHandle) {
         let to = future_log.dir.path().display().to_string();
         info!(partition = %partition.name, to, "resuming the move of the replica to another log directory");
+        let (log, now_ms) = (partition.reader(), clock::wall_ms());
+        let checked = future_log.log.lock().restart_copy_if_diverged(log, now_ms);
+        if let Err(fault) = checked {
+            return self.take_dir_offline(&future_log.dir, fault);
+        }
         partition.with_log(|log| log.copy_expired_producers(&mut future_log.log.lock()));
         *partition.current_move.lock() = Some(ReplicaMove::new(future_log));
         self.moves.enqueue(partition.key());
@@ -378,7 +299,7 @@ impl ReplicaManager {
             return MoveAttempt::Done;
         };
         let is_over =
-            || replica_move.has_ended() || partition.is_deleted() || partition.is_offline();
+            || replica_move.has_ended() || partition.is_removed() || partition.is_offline();
         let work = CopyJob {
             partition: &partition,
             replica_move: &replica_move,
@@ -435,7 +356,8 @@ impl ReplicaManager {
         self.dirs().checkpoint_log_dir(&future_log.dir)?;
         let mut moving = partition.current_move.lock();
         let is_current = |current: &Arc<ReplicaMove>| Arc::ptr_eq(current, replica_move);
-        if !moving.as_ref().is_some_and(is_current) || partition.is_deleted() {
+        let is_over = replica_move.has_ended() || partition.check_online().is_err();
+        if !moving.as_ref().is_some_and(is_current) || is_over {
             return Ok(());
         }
         let mut log = partition.log.lock();

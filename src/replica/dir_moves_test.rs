@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::fault::{DirMoveFault, PartitionFault};
 use super::manager::ReplicaManager;
 use super::partition::Partition;
 use super::throttler::Throttler;
@@ -28,13 +29,12 @@ use crate::os::disk::{Disk, TempDir};
 use crate::os::random::TestRng;
 use crate::os::sim_disk::{self, Failure, OperationLog};
 use crate::os::tasks::Tasks;
-use crate::protocol::error::ErrorCode;
 use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::compress::Codec;
 use crate::protocol::records::legacy::samples::{message, wrapper};
 
-const ME: NodeId = NodeId(1);
-const TOPIC: TopicId = TopicId(Uuid::ONE);
+pub(super) const ME: NodeId = NodeId(1);
+pub(super) const TOPIC: TopicId = TopicId(Uuid::ONE);
 
 pub(super) fn topic_partition() -> TopicPartition {
     TopicPartition::new("t", 0)
@@ -114,23 +114,23 @@ impl TestNode {
         self.manager.dirs().dirs()[at].id()
     }
 
-    fn path(&self, at: usize) -> String {
+    pub(super) fn path(&self, at: usize) -> String {
         self.manager.dirs().paths()[at].display().to_string()
     }
 
-    fn request_move(&self, path: &str) -> ErrorCode {
+    pub(super) fn request_move(&self, path: &str) -> Result<(), DirMoveFault> {
         let request = (topic_partition(), path.to_owned());
         self.manager.alter_replica_log_dirs(&[request])[0]
     }
 
-    fn continue_move(&self) {
+    pub(super) fn continue_move(&self) {
         let key = (TOPIC, 0);
         self.manager
             .continue_move(key, &self.tasks, &self.throttler);
     }
 
     /// Continues a move to its end, including the update of the metadata.
-    fn complete_move(&self) {
+    pub(super) fn complete_move(&self) {
         self.continue_move();
         self.apply_reported_dir();
         self.continue_move();
@@ -161,7 +161,7 @@ impl TestNode {
     }
 
     /// The directory that contains the partition: `a` or `b`.
-    fn dir_name(&self) -> String {
+    pub(super) fn dir_name(&self) -> String {
         let dir = self.partition().dir();
         let name = dir.path().file_name().unwrap();
         name.to_string_lossy().into_owned()
@@ -206,7 +206,7 @@ fn a_replica_moves_while_it_is_written_to() {
     let raised = partition.with_log(|log| log.advance_log_start_offset(40));
     assert!(raised.unwrap());
     let reader = partition.reader().clone();
-    assert_eq!(node.request_move(&node.path(1)), ErrorCode::None);
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
     assert_eq!(node.partition_dirs(), ["a/t-0", "b/t-0 future"]);
     let (copy, to) = partition.future_log().unwrap();
     assert_eq!((copy.log_end_offset(), to.id()), (0, node.id(1)));
@@ -259,7 +259,7 @@ fn batches_in_old_formats_are_moved_unchanged() {
     node.append(3);
     let (bytes, end) = (segment_bytes(&dir.path().join("a/t-0")), node.end());
     assert_eq!(end, 13);
-    assert_eq!(node.request_move(&node.path(1)), ErrorCode::None);
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
     node.complete_move();
     assert_eq!((node.dir_name().as_str(), node.end()), ("b", 13));
     assert_eq!(segment_bytes(&dir.path().join("b/t-0")), bytes);
@@ -277,14 +277,14 @@ fn a_move_can_be_cancelled_or_redirected() {
     let dir = TempDir::new();
     let node = TestNode::start(dir.path(), None, 0);
     node.append(3);
-    assert_eq!(node.request_move("/nowhere"), ErrorCode::LogDirNotFound);
-    assert_eq!(node.request_move(&node.path(0)), ErrorCode::None);
+    assert_eq!(node.request_move("/nowhere"), Err(DirMoveFault::UnknownDir));
+    assert_eq!(node.request_move(&node.path(0)), Ok(()));
     assert!(node.partition().future_log().is_none());
-    assert_eq!(node.request_move(&node.path(1)), ErrorCode::None);
-    assert_eq!(node.request_move(&node.path(1)), ErrorCode::None);
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
     node.continue_move();
     assert_eq!(node.apply_reported_dir(), Some(node.id(1)));
-    assert_eq!(node.request_move(&node.path(0)), ErrorCode::None);
+    assert_eq!(node.request_move(&node.path(0)), Ok(()));
     assert!(node.partition().future_log().is_none());
     assert_eq!(node.partition_dirs(), ["a/t-0", "b/t-0 delete"]);
     node.continue_move();
@@ -299,7 +299,7 @@ fn a_new_partition_is_created_in_the_requested_directory() {
     let node = TestNode::start(dir.path(), None, 0);
     let moves = [(TopicPartition::new("t", 1), node.path(1))];
     let codes = node.manager.alter_replica_log_dirs(&moves);
-    assert_eq!(codes, [ErrorCode::UnknownTopicOrPartition]);
+    assert_eq!(codes, [Err(DirMoveFault::UnknownPartition)]);
     let mut image = MetadataImage::clone(&image(node.id(0), 0));
     let partition = partition_record(1, DirectoryId::UNASSIGNED, 0);
     image.replay(&partition).unwrap();
@@ -310,7 +310,7 @@ fn a_new_partition_is_created_in_the_requested_directory() {
     assert_eq!(report.replicas, [(TOPIC, 1, node.id(1))]);
     let long = TopicPartition::new("x".repeat(249), 0);
     let codes = node.manager.alter_replica_log_dirs(&[(long, node.path(1))]);
-    assert_eq!(codes, [ErrorCode::InvalidTopicException]);
+    assert_eq!(codes, [Err(DirMoveFault::NameTooLong)]);
 }
 
 #[test]
@@ -333,7 +333,7 @@ fn a_move_resumes_after_a_restart() {
     let node = TestNode::start(dir.path(), None, 0);
     node.append(3);
     let (a, b) = (node.id(0), node.id(1));
-    assert_eq!(node.request_move(&node.path(1)), ErrorCode::None);
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
     node.continue_move();
     node.append(2);
     node.manager.close_logs(7);
@@ -358,7 +358,7 @@ fn only_partitions_in_a_failed_directory_go_offline() {
     let node = TestNode::start(dir.path(), None, 0);
     node.append(3);
     let (a, b) = (node.id(0), node.id(1));
-    assert_eq!(node.request_move(&node.path(1)), ErrorCode::None);
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
     node.continue_move();
     assert_eq!(node.apply_reported_dir(), Some(b));
     let to = node.manager.dirs().dirs()[1].clone();
@@ -375,7 +375,7 @@ fn only_partitions_in_a_failed_directory_go_offline() {
     );
     assert_eq!(report.failed_dirs, [b]);
     let refused = node.request_move(&node.path(1));
-    assert_eq!(refused, ErrorCode::KafkaStorageError);
+    assert_eq!(refused, Err(DirMoveFault::Offline));
     node.append(1);
     drop(node);
 
@@ -384,10 +384,10 @@ fn only_partitions_in_a_failed_directory_go_offline() {
     Disk.rename(&path, &dir.path().join("c")).unwrap();
     write_file(&path, b"no directory");
     let node = TestNode::start(dir.path(), Some(a), 1);
-    let found = node.manager.partition_or_error(TOPIC, 0).err();
-    assert_eq!(found, Some(ErrorCode::KafkaStorageError));
+    let found = node.manager.hosted_partition(TOPIC, 0);
+    assert!(matches!(found, Err(PartitionFault::Offline)));
     let refused = node.request_move(&node.path(1));
-    assert_eq!(refused, ErrorCode::KafkaStorageError);
+    assert_eq!(refused, Err(DirMoveFault::Offline));
     // The future log is kept, because the original log may come back.
     assert_eq!(partition_dirs_in(&paths(dir.path())[1]), ["b/t-0 future"]);
 }
@@ -425,7 +425,7 @@ fn producer_state_and_transactions_are_moved() {
     };
     let before = known(&partition);
     assert_eq!(before.len(), 2);
-    assert_eq!(node.request_move(&node.path(1)), ErrorCode::None);
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
     node.complete_move();
     assert_eq!(node.dir_name(), "b");
     assert!(append(&idempotent(1), now).is_duplicate);
@@ -531,7 +531,8 @@ impl MoveScenario {
             sim_disk::fail_after(after, failure);
         }
         let to = scenario.node.path(1);
-        scenario.node.request_move(&to);
+        let moved = scenario.node.request_move(&to);
+        assert!(moved.is_ok() || failure.is_some(), "{moved:?}");
         scenario.record_expected_state();
         if failure.is_none() {
             scenario.append(2);
@@ -604,7 +605,7 @@ fn check_after_crash(root: &Path, mark: Option<usize>, history: &MoveHistory) {
         assert_eq!(node.partition_dirs().iter().filter(live).count(), 1);
         // The move is resumed or requested again.
         let path = node.path(1);
-        assert_eq!(node.request_move(&path), ErrorCode::None);
+        assert_eq!(node.request_move(&path), Ok(()));
         for _ in 0..3 {
             node.continue_move();
             node.apply_reported_dir();

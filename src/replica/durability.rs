@@ -5,27 +5,19 @@
 //! is never repeated: the log directory goes offline.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::Ordering;
 
 use super::config::duration_from_ms;
+use super::fault::PartitionFault;
+use super::leadership::Leadership;
 use super::partition::Partition;
 use crate::log::fault::Fault;
-use crate::log::flush::{Flush, FlushDeadline};
+use crate::log::flush_state::{Flush, FlushDeadline};
 use crate::log::log::{Log, LogAppendInfo};
 use crate::os::{clock, tasks};
-use crate::protocol::error::ErrorCode;
 
 /// Maximum number of flushed bytes that a recovery has to scan again, by their batch headers.
 const UNCHECKPOINTED_BYTES_MAX: u64 = 4 << 20;
-
-#[derive(Debug, Default)]
-pub(super) struct Durability {
-    /// Records below this offset must be flushed before they are acknowledged.
-    required_end_offset: AtomicI64,
-    is_flush_scheduled: AtomicBool,
-    /// Held while a flush for waiting requests is running.
-    flush_lock: tokio::sync::Mutex<()>,
-}
 
 impl Partition {
     /// Schedules the flush that `flush.messages` or `flush.ms` requires after an append.
@@ -69,7 +61,7 @@ impl Partition {
     pub(crate) async fn flush_if_required(
         self: &Arc<Self>,
         end_offset: i64,
-    ) -> Result<(), ErrorCode> {
+    ) -> Result<(), PartitionFault> {
         if !self.needs_flush_before_response(end_offset) {
             return Ok(());
         }
@@ -80,11 +72,11 @@ impl Partition {
         }
         let this = self.clone();
         let flushed = tasks::spawn_blocking(move || this.flush_now()).await;
-        flushed.unwrap_or(Err(ErrorCode::UnknownServerError))
+        flushed.unwrap_or(Err(PartitionFault::Panicked))
     }
 
     /// Flushes everything that was appended so far. Blocks on disk I/O.
-    pub(super) fn flush_now(&self) -> Result<(), ErrorCode> {
+    pub(super) fn flush_now(&self) -> Result<(), PartitionFault> {
         self.flush_with(|log| log.begin_flush())
     }
 
@@ -100,10 +92,10 @@ impl Partition {
     fn flush_with(
         &self,
         begin: impl FnOnce(&mut Log) -> Result<Flush, Fault>,
-    ) -> Result<(), ErrorCode> {
+    ) -> Result<(), PartitionFault> {
         if self.is_offline() {
             // After a failed sync, the next one can succeed although data was lost.
-            return Err(ErrorCode::KafkaStorageError);
+            return Err(PartitionFault::Offline);
         }
         let is_scheduled = &self.durability.is_flush_scheduled;
         is_scheduled.store(false, Ordering::Release);
@@ -120,14 +112,10 @@ impl Partition {
         });
         match flushed {
             Ok(()) => {
-                self.advance_high_watermark();
+                self.handle_event(Leadership::appended);
                 Ok(())
             }
-            Err(fault) => {
-                // `report_fault` ignores this fault if the partition was deleted meanwhile.
-                self.report_fault(&fault);
-                Err(ErrorCode::KafkaStorageError)
-            }
+            Err(fault) => Err(self.write_failed(fault)),
         }
     }
 }
@@ -136,14 +124,19 @@ impl Partition {
 mod tests {
     use super::*;
     use crate::log::config::LogConfig;
-    use crate::log::producers::AppendOrigin;
+    use crate::log::producers::TransactionVerification;
     use crate::log::testkit::batch;
     use crate::os::disk::TempDir;
     use crate::replica::testkit::leader;
 
     /// Appends one record and returns when it must be durable.
     async fn append(partition: &Arc<Partition>) -> FlushDeadline {
-        let appended = partition.append(batch(1, 10), false, AppendOrigin::Client, true);
+        let appended = partition.append(
+            batch(1, 10),
+            false,
+            TransactionVerification::NotRequired,
+            true,
+        );
         appended.await.unwrap().flush_deadline
     }
 
@@ -177,7 +170,10 @@ mod tests {
         partition.flush_now().unwrap();
         append(&partition).await;
         partition.mark_offline();
-        assert_eq!(partition.flush_now(), Err(ErrorCode::KafkaStorageError));
+        assert!(matches!(
+            partition.flush_now(),
+            Err(PartitionFault::Offline)
+        ));
         assert_eq!(partition.with_log(|log| log.recovery_point()), 1);
     }
 

@@ -64,6 +64,9 @@ impl ReplicaManager {
         {
             partition.mark_offline();
             self.abandon_move(&partition);
+            let state = partition.leader_and_isr();
+            partition.withdrawal.lock().files_missing(&state);
+            self.report_dir_assignment(&partition);
         }
     }
 
@@ -94,7 +97,7 @@ impl ReplicaManager {
             }
         }
         if !failed.is_empty() {
-            self.dir_assignments.wake.notify_one();
+            self.background.dir_assignments.wake.notify_one();
         }
     }
 }

@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tracing::{debug, error, info};
 
-use super::cleaner_stats::{as_percent, recopy_percent};
+use super::changed_partitions::{PartitionKey, VisitTimers, WallClockMs};
+use super::cleaner_stats::{CleanerStats, UncleanableLogs, as_percent, recopy_percent};
 use super::config::duration_from_ms;
 use super::manager::ReplicaManager;
 use super::partition::{FetchIsolation, Partition};
-use super::partition_rounds::{PartitionKey, VisitTimers, WallClockMs};
 use super::throttler::Throttler;
 use crate::config::BrokerConfig;
 use crate::log::clean::cleanable::CleanableRange;
@@ -36,6 +36,8 @@ struct Candidate {
     partition: Arc<Partition>,
     dir: Arc<LogDir>,
     part: CleanableRange,
+    /// The generation of the partition's compaction lock in which `part` was selected.
+    generation: u32,
 }
 
 impl Partition {
@@ -47,6 +49,7 @@ impl Partition {
         if !self.may_be_cleaned() || !is_compacted || self.is_uncleanable.load(Ordering::Acquire) {
             return (None, next_ms);
         }
+        let generation = self.compaction.generation();
         let stable = self.offsets().end_offset(FetchIsolation::TxnCommitted);
         let dir = self.dir();
         let cleaned_to = dir.cleaned_to(&self.name);
@@ -58,9 +61,12 @@ impl Partition {
                     partition: self.clone(),
                     dir,
                     part,
+                    generation,
                 });
                 (candidate, next_ms)
             }
+            // A truncation has changed the files, and queues the partition again.
+            Err(_) if self.compaction.generation() != generation => (None, next_ms),
             Err(fault) => {
                 self.handle_clean_fault(fault);
                 (None, None)
@@ -81,7 +87,7 @@ impl Partition {
     /// Whether the log may be compacted. During a move its segments are being copied, so it is
     /// compacted afterwards (LogManager.abortAndPauseCleaning).
     fn may_be_cleaned(&self) -> bool {
-        !self.is_deleted() && !self.is_offline() && !self.is_moving()
+        !self.is_removed() && !self.is_offline() && !self.is_moving()
     }
 
     fn finish_cleaning(
@@ -119,7 +125,7 @@ impl Partition {
         } else if let Err(fault) = dir.set_cleaner_offset(&self.name, Some(cleaned.end_offset)) {
             self.report_fault(&fault);
         }
-        if self.is_deleted() {
+        if self.is_removed() {
             // The partition was deleted during the compaction. Its checkpoint must not apply to a
             // new topic of the same name. A failed write is corrected by the next update of the
             // file.
@@ -136,6 +142,31 @@ impl ReplicaManager {
         let (this, group) = (self.clone(), tasks.clone());
         let work = async move { this.run_log_cleaner(&group).await };
         tasks.spawn("log-cleaner", work);
+    }
+
+    pub(crate) fn cleaner_stats(&self) -> CleanerStats {
+        let mut stats = self.cleaner_stats.lock().stats();
+        stats.uncleanable = self
+            .dirs()
+            .dirs()
+            .iter()
+            .map(|dir| UncleanableLogs {
+                directory: dir.path().to_owned(),
+                ..UncleanableLogs::default()
+            })
+            .collect();
+        for partition in self.partitions() {
+            if !partition.is_uncleanable.load(Ordering::Acquire) {
+                continue;
+            }
+            let dir = partition.dir();
+            let mut all = stats.uncleanable.iter_mut();
+            if let Some(logs) = all.find(|it| it.directory == dir.path()) {
+                logs.partitions += 1;
+                logs.bytes += partition.reader().size();
+            }
+        }
+        stats
     }
 
     async fn run_log_cleaner(self: Arc<Self>, tasks: &Tasks) {
@@ -230,6 +261,10 @@ impl ReplicaManager {
         let Candidate {
             partition, part, ..
         } = candidate;
+        let Some(_running) = partition.compaction.begin(candidate.generation) else {
+            return partition.queue_for_cleanup();
+        };
+        let is_interrupted = || partition.compaction.generation() != candidate.generation;
         let started = clock::now();
         debug!(partition = %partition.name, ?part, "a log is being compacted");
         let mut progress = CleaningProgress::new(started);
@@ -246,9 +281,9 @@ impl ReplicaManager {
                     let rate = options.config.log_cleaner_io_max_bytes_per_second;
                     round
                         .throttler
-                        .throttle(throttled, rate, &round.tasks, || false);
+                        .throttle(throttled, rate, &round.tasks, is_interrupted);
                 }
-                match round.tasks.is_stopping() || !partition.may_be_cleaned() {
+                match round.tasks.is_stopping() || is_interrupted() || !partition.may_be_cleaned() {
                     true => CleaningSignal::Stop,
                     false => CleaningSignal::Continue,
                 }
@@ -266,7 +301,7 @@ impl ReplicaManager {
             }
             Err(CleaningError::Aborted) => partition.queue_for_cleanup(),
             // The files of a deleted partition are gone, so errors are expected.
-            Err(CleaningError::Fault(_)) if partition.is_deleted() => {}
+            Err(CleaningError::Fault(_)) if partition.is_removed() => {}
             Err(CleaningError::Fault(fault)) => partition.handle_clean_fault(fault),
         }
     }

@@ -8,6 +8,7 @@ use std::time::Instant;
 use tracing::warn;
 
 use super::config::duration_from_ms;
+use super::failed_dirs::log_failed_dir;
 use super::manager::ReplicaManager;
 use crate::base::TopicPartition;
 use crate::config::options::Options;
@@ -17,6 +18,13 @@ use crate::os::clock;
 use crate::os::tasks::{self, Tasks};
 
 impl ReplicaManager {
+    /// Writes the checkpoints and closes all logs. Nothing may be appended afterwards.
+    pub(crate) fn close_logs(&self, broker_epoch: i64) {
+        self.handle_failed_dirs(self.checkpoint_high_watermarks());
+        let failed = self.dirs.close(broker_epoch);
+        failed.iter().for_each(log_failed_dir);
+    }
+
     /// Starts the background tasks of all partitions. They run until the task group stops.
     pub(crate) fn start_background_tasks(self: &Arc<Self>, tasks: &Tasks) {
         let (this, group) = (self.clone(), tasks.clone());

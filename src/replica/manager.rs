@@ -2,24 +2,31 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use parking_lot::{Mutex, RwLock};
+use tokio::sync::watch;
 
 use super::background_work::{BackgroundWork, PendingDeletion};
 use super::cleaner_stats;
 use super::config::duration_from_ms;
-use super::dir_assignments::DirAssignments;
-use super::dir_moves::MoveQueue;
-use super::failed_dirs::log_failed_dir;
+use super::fault::PartitionFault;
 use super::partition::Partition;
-use crate::base::{FastMap, NodeId, TopicId};
+use super::replica_move::MoveQueue;
+use crate::base::{FastMap, LeaderEpoch, NodeId, TopicId};
 use crate::config::options::Options;
 use crate::log::dirs::LogDirs;
 use crate::log::dirs::log_dir::DeletedDir;
 use crate::metadata::image::MetadataImage;
 use crate::os::clock;
-use crate::protocol::error::ErrorCode;
+
+/// Counts the controller's decisions about the ISR proposals of this node.
+#[derive(Debug, Default)]
+pub(super) struct IsrChangeCounts {
+    pub(super) expansions: AtomicU64,
+    pub(super) shrinks: AtomicU64,
+    pub(super) failures: AtomicU64,
+}
 
 /// All partitions that have a replica on this node.
 pub(crate) struct ReplicaManager {
@@ -30,6 +37,8 @@ pub(crate) struct ReplicaManager {
     pub(super) background: Arc<BackgroundWork>,
     /// The last applied metadata image. It is locked while a newer image is being applied.
     pub(super) applied_image: Mutex<Option<Arc<MetadataImage>>>,
+    /// The newest image that all partitions have applied. Reading it never waits for a disk.
+    pub(super) effective_image: watch::Sender<Arc<MetadataImage>>,
     /// Partitions whose log could not be created. Creation is retried.
     pub(super) failed_creations: Mutex<HashSet<(TopicId, i32)>>,
     /// Partitions whose log directory is offline.
@@ -38,7 +47,7 @@ pub(crate) struct ReplicaManager {
     pub(super) is_loaded: AtomicBool,
     pub(super) cleaner_stats: Mutex<cleaner_stats::CleanerStatsRecorder>,
     pub(super) moves: MoveQueue,
-    pub(super) dir_assignments: DirAssignments,
+    pub(super) isr_changes: IsrChangeCounts,
 }
 
 impl ReplicaManager {
@@ -51,12 +60,13 @@ impl ReplicaManager {
             partitions: RwLock::default(),
             background: Arc::default(),
             applied_image: Mutex::default(),
+            effective_image: watch::Sender::default(),
             failed_creations: Mutex::default(),
             offline_partitions: RwLock::default(),
             is_loaded: AtomicBool::new(false),
             cleaner_stats: Mutex::default(),
             moves: MoveQueue::default(),
-            dir_assignments: DirAssignments::default(),
+            isr_changes: IsrChangeCounts::default(),
         }
     }
 
@@ -64,19 +74,35 @@ impl ReplicaManager {
         self.partitions.read().get(&(topic, index)).cloned()
     }
 
-    /// Returns the partition, or the error code for clients if this node does not serve it.
-    pub(crate) fn partition_or_error(
+    /// Returns the partition, or why this node does not serve it.
+    pub(crate) fn hosted_partition(
         &self,
         topic: TopicId,
         index: i32,
-    ) -> Result<Arc<Partition>, ErrorCode> {
+    ) -> Result<Arc<Partition>, PartitionFault> {
         if let Some(partition) = self.partition(topic, index) {
             return Ok(partition);
         }
         match self.offline_partitions.read().contains(&(topic, index)) {
-            true => Err(ErrorCode::KafkaStorageError),
-            false => Err(ErrorCode::NotLeaderOrFollower),
+            true => Err(PartitionFault::Offline),
+            false => Err(PartitionFault::NoReplica),
         }
+    }
+
+    /// The leader of any partition and its epoch. They may be newer than the metadata with which a
+    /// request began.
+    pub(crate) fn current_leader(
+        &self,
+        topic: TopicId,
+        index: i32,
+    ) -> Option<(NodeId, LeaderEpoch)> {
+        if let Some(partition) = self.partition(topic, index) {
+            let state = partition.leader_and_isr();
+            return Some((state.leader, state.leader_epoch));
+        }
+        let image = self.effective_image.borrow();
+        let registration = image.partition_by_id(topic, index)?;
+        Some((registration.leader, registration.leader_epoch))
     }
 
     /// All partitions that have a replica on this node.
@@ -94,12 +120,5 @@ impl ReplicaManager {
         let at = clock::now() + duration_from_ms(delay);
         self.background
             .schedule_deletion(at, PendingDeletion::Dir(dir));
-    }
-
-    /// Writes the checkpoints and closes all logs. Nothing may be appended afterwards.
-    pub(crate) fn close_logs(&self, broker_epoch: i64) {
-        self.handle_failed_dirs(self.checkpoint_high_watermarks());
-        let failed = self.dirs.close(broker_epoch);
-        failed.iter().for_each(log_failed_dir);
     }
 }

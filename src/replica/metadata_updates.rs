@@ -1,4 +1,4 @@
-//! Applies metadata changes to the replicas of this node: creates, configures and deletes
+//! Applies metadata changes to the replicas of this node: creates, configures and removes
 //! partitions, and updates their leader and ISR.
 
 use std::sync::Arc;
@@ -9,17 +9,20 @@ use parking_lot::Mutex;
 use tracing::{debug, error, info};
 
 use super::config::{self, PartitionConfig};
+use super::isr::LeaderAndIsr;
 use super::manager::ReplicaManager;
-use super::partition::{LeaderAndIsr, Partition};
+use super::partition::{Partition, Removal};
 use crate::base::{DirectoryId, NodeId, TopicId, TopicPartition};
 use crate::log::dirs::CreateLogError;
 use crate::log::dirs::log_dir::NewLog;
 use crate::metadata::changes::Changes;
 use crate::metadata::image::MetadataImage;
+use crate::metadata::image::brokers::LOST;
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::metadata::image::topics::{self, Topic};
 use crate::metadata::names;
 use crate::os::clock;
+use crate::os::tasks;
 
 /// Number of partitions per thread.
 const PARTITIONS_PER_THREAD: usize = 8;
@@ -39,21 +42,33 @@ impl ReplicaManager {
         for (id, name) in &changes.removed_topics {
             self.delete_topic(*id, name);
         }
-        if !changes.removed_topics.is_empty() {
+        let changed = changes.partitions.iter().flat_map(|(id, indexes)| {
+            let topic = image.topics.topic_by_id(*id);
+            topic.into_iter().flat_map(|topic| {
+                let registered =
+                    move |index: &i32| Some((topic, *index, topic.partitions.get(index)?));
+                indexes.iter().filter_map(registered)
+            })
+        });
+        let (here, elsewhere): (Vec<_>, Vec<_>) =
+            changed.partition(|(_, _, it)| it.replicas.contains(&self.node));
+        let mut has_removed = !changes.removed_topics.is_empty();
+        for (topic, index, _) in elsewhere {
+            has_removed |= self.leave(topic, index);
+        }
+        if has_removed {
             let failed = self.dirs.sync();
             self.handle_failed_dirs(failed);
             self.rewrite_checkpoints();
         }
-        let changed = changes.partitions.iter().flat_map(|(id, indexes)| {
-            let topic = image.topics.topic_by_id(*id);
-            topic.into_iter().flat_map(|topic| {
-                let here = move |index: &i32| Some((topic, *index, topic.partitions.get(index)?));
-                indexes.iter().filter_map(here)
-            })
-        });
-        let here = changed.filter(|(_, _, it)| it.replicas.contains(&self.node));
-        self.update_partitions(image, here.collect());
+        self.update_partitions(image, here);
         self.apply_config_changes(image, changes);
+        if !changes.brokers.is_empty() {
+            for partition in self.partitions() {
+                partition.handle_event(|it, end| it.apply_brokers(&image.brokers, end));
+            }
+        }
+        self.effective_image.send_replace(image.clone());
     }
 
     /// Passes configuration changes on to the partitions of a topic, or to all for a broker's
@@ -69,11 +84,11 @@ impl ReplicaManager {
             if !affects_all && !changes.configs.contains(&Resource::topic(name)) {
                 continue;
             }
-            let PartitionConfig { log, min_in_sync } =
+            let PartitionConfig { log, isr_limits } =
                 config::partition_config(&self.options, image, name);
             partition.with_log(|open| open.set_config(log));
-            partition.set_min_in_sync_replicas(min_in_sync);
-            partition.queue_for_cleanup();
+            partition.handle_event(|it, end| it.apply_limits(isr_limits, end));
+            partition.requeue_for_cleanup();
             partition.reschedule_producer_expiry();
         }
     }
@@ -98,12 +113,7 @@ impl ReplicaManager {
                 self.update_partition(image, topic, index, partition);
             }
         };
-        std::thread::scope(|scope| {
-            for _ in 1..threads {
-                scope.spawn(work);
-            }
-            work();
-        });
+        tasks::run_on_threads(threads, work);
     }
 
     fn update_partition(
@@ -121,14 +131,15 @@ impl ReplicaManager {
                 None => return,
             },
         };
+        let role = LeaderAndIsr::from_registration(registration, topic_config.isr_limits);
+        debug!(partition = %partition.name, leader = %role.leader, epoch = %role.leader_epoch, "applying leader and ISR");
+        if let Err(fault) = partition.set_leader_and_isr(role, &image.brokers) {
+            self.background.report_fault(&partition.name, &fault);
+        }
+        partition.withdrawal.lock().registration_changed();
         partition.set_assigned_dir(assigned_dir(registration, self.node));
         self.confirm_move(&partition);
         self.report_dir_assignment(&partition);
-        let role = LeaderAndIsr::from_registration(registration, topic_config.min_in_sync);
-        debug!(partition = %partition.name, leader = %role.leader, epoch = %role.leader_epoch, "applying leader and ISR");
-        if let Err(fault) = partition.set_leader_and_isr(role) {
-            self.background.report_fault(&partition.name, &fault);
-        }
         partition.queue_for_cleanup();
     }
 
@@ -151,7 +162,7 @@ impl ReplicaManager {
             self.offline_partitions.write().insert(key);
             return None;
         }
-        if !self.may_create_log(&topic_partition, assigned_dir) {
+        if !self.may_create_log(&topic_partition, registration) {
             if self.offline_partitions.write().insert(key) {
                 // An empty log in another directory would hide acknowledged records.
                 error!(partition = %topic_partition, directory = ?assigned_dir, "the log directory of the partition is offline");
@@ -217,14 +228,21 @@ impl ReplicaManager {
     fn may_create_log(
         &self,
         topic_partition: &TopicPartition,
-        assigned_dir: Option<DirectoryId>,
+        registration: &topics::Partition,
     ) -> bool {
         let is_chosen =
             |id: &DirectoryId| *id != DirectoryId::UNASSIGNED && *id != DirectoryId::MIGRATING;
         let is_here = self.dirs.log(topic_partition).is_some();
-        match assigned_dir.filter(is_chosen) {
+        // After a disk was replaced, the leader has the records, and this replica cannot be elected
+        // before it has fetched them.
+        let is_electable =
+            registration.isr.contains(&self.node) || registration.elr.contains(&self.node);
+        let can_be_fetched = registration.has_leader() && !is_electable;
+        match assigned_dir(registration, self.node).filter(is_chosen) {
             Some(id) if self.dirs.dir(id).is_some() => true,
-            Some(_) => is_here && !self.dirs.has_offline(),
+            // The replica withdrew because its disk was full, possibly before its log had files.
+            Some(LOST) => is_here || (registration.has_leader() && !self.dirs.has_offline()),
+            Some(_) => (is_here || can_be_fetched) && !self.dirs.has_offline(),
             // During startup the log may exist in any offline directory. Later a partition without
             // an assigned directory is new.
             None => is_here || !self.dirs.has_offline() || self.is_loaded.load(Ordering::Acquire),
@@ -235,30 +253,59 @@ impl ReplicaManager {
         self.offline_partitions
             .write()
             .retain(|(topic, _)| *topic != id);
-        for dir in self.dirs.delete_damaged(name) {
-            self.delete_dir_later(dir);
-        }
+        self.delete_damaged_logs(|partition| &*partition.topic == name);
         let mut partitions = self.partitions.write();
         let deleted: Vec<_> = partitions
             .extract_if(|(topic, _), _| *topic == id)
             .collect();
         drop(partitions);
-        for ((_, index), partition) in deleted {
-            partition.mark_deleted();
-            let topic_partition = TopicPartition::new(name, index);
-            self.background.cancel_flushes(&topic_partition);
-            // The next retention and expiry rounds find the partition deleted and drop its timers.
-            partition.queue_for_cleanup();
-            partition.reschedule_producer_expiry();
-            self.cancel_move(&partition, partition.current_move.lock().take());
-            if let Err(fault) = partition.dir().set_cleaner_offset(&topic_partition, None) {
-                self.background.report_fault(&topic_partition, &fault);
-            }
-            match self.dirs.delete(&topic_partition) {
-                Ok(Some(dir)) => self.delete_dir_later(dir),
-                Ok(None) => {}
-                Err(fault) => self.background.report_fault(&topic_partition, &fault),
-            }
+        for (_, partition) in deleted {
+            self.remove_partition(&partition, Removal::TopicDeleted);
+        }
+    }
+
+    /// Removes a partition whose replica was reassigned to another node (ReplicaManager.applyDelta).
+    /// Returns false if this node had no replica.
+    fn leave(&self, topic: &Topic, index: i32) -> bool {
+        let key = (topic.id, index);
+        self.failed_creations.lock().remove(&key);
+        let was_offline = self.offline_partitions.write().remove(&key);
+        let removed = self.partitions.write().remove(&key);
+        if removed.is_none() && !was_offline {
+            return false;
+        }
+        self.delete_damaged_logs(|it| it.topic == topic.name && it.partition == index);
+        let Some(partition) = removed else {
+            return true;
+        };
+        info!(partition = %partition.name, "the replica was reassigned to another node, its log is deleted");
+        self.remove_partition(&partition, Removal::Reassigned);
+        true
+    }
+
+    /// Ends the requests and the work of a partition that is no longer in `partitions`, and deletes
+    /// its log.
+    fn remove_partition(&self, partition: &Arc<Partition>, removal: Removal) {
+        partition.mark_removed(removal);
+        let name = &partition.name;
+        self.background.cancel_flushes(name);
+        // The next retention and expiry rounds find the partition removed and drop its timers.
+        partition.queue_for_cleanup();
+        partition.reschedule_producer_expiry();
+        self.cancel_move(partition, partition.current_move.lock().take());
+        if let Err(fault) = partition.dir().set_cleaner_offset(name, None) {
+            self.background.report_fault(name, &fault);
+        }
+        match self.dirs.delete(name) {
+            Ok(Some(dir)) => self.delete_dir_later(dir),
+            Ok(None) => {}
+            Err(fault) => self.background.report_fault(name, &fault),
+        }
+    }
+
+    fn delete_damaged_logs(&self, is_selected: impl Fn(&TopicPartition) -> bool) {
+        for dir in self.dirs.delete_damaged(is_selected) {
+            self.delete_dir_later(dir);
         }
     }
 
@@ -280,9 +327,10 @@ impl ReplicaManager {
             .lock()
             .retain(|key| registered(key).is_some());
         self.update_partitions(image, open);
+        self.effective_image.send_replace(image.clone());
     }
 
-    /// Rewrites the checkpoint files without the deleted partitions. These files contain names and
+    /// Rewrites the checkpoint files without the removed partitions. These files contain names and
     /// not topic ids: after a crash, a new topic with the same name must not get the offsets of the
     /// deleted one.
     fn rewrite_checkpoints(&self) {

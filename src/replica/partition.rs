@@ -2,95 +2,52 @@
 //! requests.
 //!
 //! Readers get offsets and metadata without waiting for an append: only appends take the lock of
-//! the log.
+//! the log. [`Leadership`] makes the decisions about replication, which this file carries out.
 
-use std::sync::Arc;
+use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::time::Duration;
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard, RwLock};
+use tokio::sync::Notify;
 
-use super::background_work::{BackgroundWork, PendingDeletion};
-use super::dir_moves::ReplicaMove;
-use super::durability::Durability;
-use super::isr::Replicas;
+use super::background_work::BackgroundWork;
+use super::compaction_lock::CompactionLock;
+use super::fault::PartitionFault;
+use super::follower_progress::FollowerFetch;
+use super::isr::LeaderAndIsr;
+use super::leadership::{Effects, Leadership, LogEnd};
+use super::replica_move::ReplicaMove;
 use super::wait_list::WaitList;
-use crate::base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, TopicId, TopicPartition};
+use super::withdrawal::Withdrawal;
+use crate::base::{DirectoryId, LeaderEpoch, NodeId, TopicId, TopicPartition};
 use crate::log::dirs::LogHandle;
 use crate::log::dirs::log_dir::LogDir;
 use crate::log::fault::{Fault, WithPath as _};
-use crate::log::flush::FlushDeadline;
+use crate::log::flush_state::FlushDeadline;
 use crate::log::index::txn_index::AbortedTxn;
 use crate::log::log::{AppendContext, AppendError, Log, LogAppendInfo};
 use crate::log::producers::{AppendOrigin, TransactionVerification};
 use crate::log::read::{LogReader, LogSlice, LookupResult, ReadRange};
-use crate::log::validator::{self, Rejection, ValidatedBatch, ValidationContext};
-use crate::metadata::image::topics;
+use crate::log::rejection::Rejection;
+use crate::log::validator::{self, ValidatedBatch, ValidationContext};
+use crate::metadata::image::brokers::Brokers;
 use crate::os::{clock, disk, tasks};
-use crate::protocol::error::ErrorCode;
 
 /// Maximum size of an append on the current thread: it costs as much as a move to the blocking
 /// pool.
-const INLINE_BYTES: usize = 256 << 10;
+pub(super) const INLINE_BYTES: usize = 256 << 10;
 
 /// Maximum size of a compressed batch that is appended on the current thread: its size says little
 /// about the cost of validation.
 const INLINE_COMPRESSED_BYTES: usize = 1 << 10;
 
-/// The leader, the epochs and the replicas of a partition according to the metadata.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LeaderAndIsr {
-    pub(crate) leader: NodeId,
-    pub(crate) leader_epoch: LeaderEpoch,
-    pub(crate) partition_epoch: PartitionEpoch,
-    pub(crate) replicas: Replicas,
-}
-
-impl LeaderAndIsr {
-    pub(crate) fn from_registration(registration: &topics::Partition, min_in_sync: usize) -> Self {
-        Self {
-            leader: registration.leader,
-            leader_epoch: registration.leader_epoch,
-            partition_epoch: registration.partition_epoch,
-            replicas: Replicas {
-                all: registration.replicas.clone(),
-                in_sync: registration.isr.clone(),
-                min_in_sync,
-            },
-        }
-    }
-}
-
-impl LeaderAndIsr {
-    /// The leader and ISR before the first metadata update.
-    fn unknown() -> Self {
-        Self {
-            leader: NodeId(-1),
-            leader_epoch: LeaderEpoch(-1),
-            partition_epoch: PartitionEpoch(-1),
-            replicas: Replicas {
-                all: Vec::new(),
-                in_sync: Vec::new(),
-                min_in_sync: 1,
-            },
-        }
-    }
-
-    #[cfg(test)]
-    pub(crate) fn sole_replica(node: NodeId) -> Self {
-        let mut role = Self::unknown();
-        (role.leader, role.leader_epoch) = (node, LeaderEpoch(0));
-        role.partition_epoch = PartitionEpoch(0);
-        (role.replicas.all, role.replicas.in_sync) = (vec![node], vec![node]);
-        role
-    }
-}
-
 /// The offset up to which a fetch returns records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FetchIsolation {
-    /// Up to the log end offset, for followers and replica verification.
+    /// Up to the log end offset, for followers.
     LogEnd,
     /// Up to the high watermark, for consumers with `read_uncommitted`.
     HighWatermark,
@@ -118,18 +75,36 @@ impl LogOffsetSnapshot {
     }
 }
 
+/// Why a partition was removed from this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Removal {
+    TopicDeleted,
+    /// A reassignment moved the replica to another node.
+    Reassigned,
+}
+
 #[derive(Debug)]
 pub(crate) enum NotAppended {
     /// The batch is invalid. The rejection goes to the client.
     Rejected(Box<Rejection>),
     /// This node cannot append to the partition now.
-    Unavailable(ErrorCode),
+    Unavailable(PartitionFault),
 }
 
-impl From<ErrorCode> for NotAppended {
-    fn from(code: ErrorCode) -> Self {
-        Self::Unavailable(code)
+impl From<PartitionFault> for NotAppended {
+    fn from(fault: PartitionFault) -> Self {
+        Self::Unavailable(fault)
     }
+}
+
+/// The flushes that a partition owes.
+#[derive(Debug, Default)]
+pub(super) struct Durability {
+    /// Records below this offset must be flushed before they are acknowledged.
+    pub(super) required_end_offset: AtomicI64,
+    pub(super) is_flush_scheduled: AtomicBool,
+    /// Held while a flush for waiting requests is running.
+    pub(super) flush_lock: tokio::sync::Mutex<()>,
 }
 
 /// A partition that has a replica on this node.
@@ -144,10 +119,16 @@ pub(crate) struct Partition {
     pub(super) current_move: Mutex<Option<Arc<ReplicaMove>>>,
     reader: LogReader,
     pub(super) log: Arc<Mutex<Log>>,
-    leader_and_isr: RwLock<Arc<LeaderAndIsr>>,
+    /// This lock is taken after the lock of `log`, and never held during I/O.
+    leadership: Mutex<Leadership>,
+    /// A copy of the high watermark in `leadership`, for readers.
     high_watermark: AtomicI64,
+    /// The high watermark in the last response that this replica fetched.
+    pub(super) leader_high_watermark: AtomicI64,
     pub(super) waiters: Arc<WaitList>,
-    is_deleted: AtomicBool,
+    log_end_waiters: Arc<WaitList>,
+    role_changed: Notify,
+    removal: OnceLock<Removal>,
     is_offline: AtomicBool,
     pub(super) background: Arc<BackgroundWork>,
     /// Whether the partition is already queued for the next retention or compaction round.
@@ -157,6 +138,8 @@ pub(crate) struct Partition {
     /// Whether the partition is excluded from compaction because its log could not be read.
     pub(super) is_uncleanable: AtomicBool,
     pub(super) durability: Durability,
+    pub(super) compaction: CompactionLock,
+    pub(super) withdrawal: Mutex<Withdrawal>,
 }
 
 impl Partition {
@@ -168,9 +151,9 @@ impl Partition {
         log: LogHandle,
         background: Arc<BackgroundWork>,
     ) -> Self {
-        let high_watermark = log.dir.high_watermark(&name);
         let reader = log.reader;
-        let ends = (reader.log_start_offset(), reader.log_end_offset());
+        let (start, end) = (reader.log_start_offset(), reader.log_end_offset());
+        let high_watermark = log.dir.high_watermark(&name).clamp(start, end);
         Self {
             name,
             topic_id,
@@ -180,21 +163,31 @@ impl Partition {
             dir: RwLock::new(log.dir),
             assigned_dir: Mutex::default(),
             current_move: Mutex::default(),
-            leader_and_isr: RwLock::new(Arc::new(LeaderAndIsr::unknown())),
-            high_watermark: AtomicI64::new(high_watermark.clamp(ends.0, ends.1)),
+            leadership: Mutex::new(Leadership::new(node, high_watermark)),
+            high_watermark: AtomicI64::new(high_watermark),
+            leader_high_watermark: AtomicI64::new(0),
             waiters: Arc::default(),
-            is_deleted: AtomicBool::new(false),
+            log_end_waiters: Arc::default(),
+            role_changed: Notify::new(),
+            removal: OnceLock::new(),
             is_offline: AtomicBool::new(false),
             background,
             is_cleanup_queued: AtomicBool::new(false),
             is_producer_expiry_scheduled: AtomicBool::new(false),
             is_uncleanable: AtomicBool::new(false),
             durability: Durability::default(),
+            compaction: CompactionLock::default(),
+            withdrawal: Mutex::default(),
         }
     }
 
     pub(crate) fn leader_and_isr(&self) -> Arc<LeaderAndIsr> {
-        self.leader_and_isr.read().clone()
+        self.leadership().state().clone()
+    }
+
+    /// Locks the replication state for a query. Changes go through [`Self::handle_event`].
+    pub(super) fn leadership(&self) -> impl Deref<Target = Leadership> {
+        self.leadership.lock()
     }
 
     pub(crate) fn dir(&self) -> Arc<LogDir> {
@@ -220,9 +213,46 @@ impl Partition {
         &self.reader
     }
 
-    /// The fetch and produce requests that wait for a change of this partition.
+    /// The requests that wait for the high watermark or a change of the partition's state.
     pub(crate) fn waiters(&self) -> &Arc<WaitList> {
         &self.waiters
+    }
+
+    /// The requests that wait for an append or a change of the partition's state.
+    pub(crate) fn log_end_waiters(&self) -> &Arc<WaitList> {
+        &self.log_end_waiters
+    }
+
+    pub(super) fn wake_all(&self) {
+        self.waiters.wake_all();
+        self.log_end_waiters.wake_all();
+        self.role_changed.notify_waiters();
+    }
+
+    /// Waits until this node no longer serves the partition as its leader in `epoch`.
+    pub(crate) async fn wait_for_end_of_epoch(&self, epoch: LeaderEpoch) {
+        loop {
+            let changed = self.role_changed.notified();
+            if self.check_leader(epoch.0).is_err() {
+                return;
+            }
+            changed.await;
+        }
+    }
+
+    /// Waits until `deadline` for metadata that makes this node the leader, if such is likely.
+    pub(crate) async fn wait_for_election(&self, deadline: Instant) {
+        while clock::now() < deadline {
+            let changed = self.role_changed.notified();
+            if !self.leadership().may_have_been_elected() {
+                return;
+            }
+            tokio::select! {
+                biased;
+                () = changed => {}
+                () = clock::sleep_until(deadline) => return,
+            }
+        }
     }
 
     pub(crate) fn offsets(&self) -> LogOffsetSnapshot {
@@ -239,48 +269,115 @@ impl Partition {
         self.high_watermark.load(Ordering::Acquire)
     }
 
-    pub(crate) fn set_leader_and_isr(&self, leader_and_isr: LeaderAndIsr) -> Result<(), Fault> {
+    /// Whether the records below `end_offset` that this node had as the leader in `epoch` are
+    /// committed. The high watermark alone is no proof: as a follower, it may have replaced them.
+    pub(crate) fn is_committed(
+        &self,
+        end_offset: i64,
+        epoch: LeaderEpoch,
+    ) -> Result<bool, PartitionFault> {
+        self.check_online()?;
+        self.leadership().is_committed(end_offset, epoch)
+    }
+
+    /// Whether the previous leader may have reported a greater high watermark (KIP-207).
+    pub(crate) fn is_high_watermark_behind(&self) -> bool {
+        self.leadership().is_high_watermark_behind()
+    }
+
+    /// The smallest log start offset of all live replicas, which only the leader has.
+    pub(crate) fn low_watermark(&self) -> Result<i64, PartitionFault> {
+        self.check_online()?;
+        self.leadership()
+            .low_watermark(self.reader.log_start_offset())
+    }
+
+    /// Records the position of a follower, which was compared with the log in `epoch`.
+    pub(crate) fn record_follower_fetch(
+        &self,
+        fetch: &FollowerFetch,
+        epoch: LeaderEpoch,
+    ) -> Result<(), PartitionFault> {
+        let mut leadership = self.leadership.lock();
+        let effects = leadership.fetched(fetch, epoch, self.log_end())?;
+        self.carry_out(effects, leadership);
+        Ok(())
+    }
+
+    /// Changes the replication state and carries out the effects.
+    pub(super) fn handle_event(&self, event: impl FnOnce(&mut Leadership, LogEnd) -> Effects) {
+        let mut leadership = self.leadership.lock();
+        let effects = event(&mut leadership, self.log_end());
+        self.carry_out(effects, leadership);
+    }
+
+    fn log_end(&self) -> LogEnd {
+        LogEnd {
+            visible_offset: self.visible_end_offset(),
+            offset: self.reader.log_end_offset(),
+        }
+    }
+
+    fn carry_out(&self, effects: Effects, leadership: MutexGuard<'_, Leadership>) {
+        let high_watermark = leadership.high_watermark();
+        self.high_watermark.store(high_watermark, Ordering::Release);
+        drop(leadership);
+        if effects.high_watermark_moved || effects.low_watermark_may_have_moved {
+            self.waiters.wake_all();
+        }
+        if effects.high_watermark_moved {
+            self.reader.forget_replicated_txns(high_watermark);
+            self.background.request_checkpoint();
+            self.queue_for_cleanup();
+        }
+        if effects.proposed {
+            self.background.isr_proposals.insert(self.key());
+        }
+    }
+
+    /// Applies the partition's registration. The new role also applies after a fault: the first
+    /// append then stores the leader epoch.
+    pub(super) fn set_leader_and_isr(
+        &self,
+        new: LeaderAndIsr,
+        brokers: &Brokers,
+    ) -> Result<(), Fault> {
         // The log stays locked for both changes, so that appends see one leader epoch everywhere.
         let mut log = self.log.lock();
-        if leader_and_isr.leader == self.local_node {
-            let end = log.log_end_offset();
-            log.start_leader_epoch(leader_and_isr.leader_epoch, end)?;
-        }
-        *self.leader_and_isr.write() = Arc::new(leader_and_isr);
+        let end = log.log_end_offset();
+        let started = match new.leader == self.local_node && !self.is_offline() {
+            true => log.start_leader_epoch(new.leader_epoch, end),
+            false => Ok(()),
+        };
+        self.handle_event(|it, end| it.apply_metadata(new, brokers, end, clock::now()));
         drop(log);
-        self.advance_high_watermark();
+        if self.leadership().has_followers() {
+            self.background.has_followers.notify_one();
+        }
         if self.visible_end_offset() < self.reader.log_end_offset() {
             // Records that were recovered after a crash are flushed now, because no produce request
             // will.
             self.flush_in_background();
         }
-        self.waiters.wake_all();
-        Ok(())
+        self.wake_all();
+        started
     }
 
-    pub(crate) fn set_min_in_sync_replicas(&self, min_in_sync: usize) {
-        let mut role = self.leader_and_isr.write();
-        if role.replicas.min_in_sync != min_in_sync {
-            Arc::make_mut(&mut role).replicas.min_in_sync = min_in_sync;
-        }
-        drop(role);
-        self.advance_high_watermark();
+    /// Marks the partition as removed from this node. All waiting and later requests are refused.
+    pub(crate) fn mark_removed(&self, removal: Removal) {
+        // Only the first reason counts.
+        let _ = self.removal.set(removal);
+        self.wake_all();
     }
 
-    /// Marks the partition as deleted. All later requests are refused.
-    pub(crate) fn mark_deleted(&self) {
-        self.is_deleted.store(true, Ordering::Release);
-        self.waiters.wake_all();
-    }
-
-    pub(crate) fn is_deleted(&self) -> bool {
-        self.is_deleted.load(Ordering::Acquire)
+    pub(crate) fn is_removed(&self) -> bool {
+        self.removal.get().is_some()
     }
 
     /// Marks the partition as offline and closes its files, so that a failed disk can be unmounted.
     pub(crate) fn mark_offline(&self) {
         self.is_offline.store(true, Ordering::Release);
-        self.waiters.wake_all();
+        self.wake_all();
         self.reader.close_files();
     }
 
@@ -289,37 +386,45 @@ impl Partition {
         self.is_offline.load(Ordering::Acquire)
     }
 
+    /// Fails if the replica is offline or removed.
+    pub(super) fn check_online(&self) -> Result<(), PartitionFault> {
+        match self.removal.get() {
+            Some(Removal::TopicDeleted) => Err(PartitionFault::Deleted),
+            Some(Removal::Reassigned) => Err(PartitionFault::NoReplica),
+            None if self.is_offline() => Err(PartitionFault::Offline),
+            None => Ok(()),
+        }
+    }
+
     /// Fails if this node is not the leader in the expected epoch; -1 matches any epoch.
-    pub(crate) fn check_leader(&self, expected_epoch: i32) -> Result<Arc<LeaderAndIsr>, ErrorCode> {
+    pub(crate) fn check_leader(
+        &self,
+        expected_epoch: i32,
+    ) -> Result<Arc<LeaderAndIsr>, PartitionFault> {
         let role = self.check_leader_epoch(expected_epoch)?;
         if role.leader == self.local_node {
             Ok(role)
         } else {
-            Err(ErrorCode::NotLeaderOrFollower)
+            Err(PartitionFault::NotLeader)
         }
     }
 
-    /// Fails if the replica is offline or deleted, or its epoch is not the expected one; -1 matches
+    /// Fails if the replica is offline or removed, or its epoch is not the expected one; -1 matches
     /// any.
     pub(crate) fn check_leader_epoch(
         &self,
         expected_epoch: i32,
-    ) -> Result<Arc<LeaderAndIsr>, ErrorCode> {
-        if self.is_offline() {
-            return Err(ErrorCode::KafkaStorageError);
-        }
-        if self.is_deleted() {
-            return Err(ErrorCode::UnknownTopicOrPartition);
-        }
+    ) -> Result<Arc<LeaderAndIsr>, PartitionFault> {
+        self.check_online()?;
         let role = self.leader_and_isr();
         match expected_epoch {
             epoch if epoch < 0 || epoch == role.leader_epoch.0 => Ok(role),
-            epoch if epoch < role.leader_epoch.0 => Err(ErrorCode::FencedLeaderEpoch),
-            _ => Err(ErrorCode::UnknownLeaderEpoch),
+            epoch if epoch < role.leader_epoch.0 => Err(PartitionFault::FencedLeaderEpoch),
+            _ => Err(PartitionFault::UnknownLeaderEpoch),
         }
     }
 
-    /// Appends one batch as the leader, unless too few replicas are in sync for acks=all.
+    /// Appends a producer's batch, unless too few replicas are in sync for acks=all.
     ///
     /// The batch is validated without a lock. Small uncompressed batches are written on the current
     /// thread if the log is not locked, all others on the blocking pool.
@@ -327,25 +432,40 @@ impl Partition {
         self: &Arc<Self>,
         records: Bytes,
         is_compressed: bool,
-        origin: AppendOrigin,
+        verification: TransactionVerification,
         requires_min_isr: bool,
     ) -> Result<LogAppendInfo, NotAppended> {
         let role = self.check_leader(-1)?;
-        self.append_as_leader(role, records, is_compressed, origin, requires_min_isr)
-            .await
+        self.append_as_leader(
+            role,
+            records,
+            is_compressed,
+            AppendOrigin::Client,
+            verification,
+            requires_min_isr,
+        )
+        .await
     }
 
     /// Appends a batch of a coordinator, if this node is still the leader in `epoch` and enough
-    /// replicas are in sync.
+    /// replicas are in sync. Returns the offset after the batch.
     pub(crate) async fn append_coordinator_records(
         self: &Arc<Self>,
         epoch: LeaderEpoch,
         records: Bytes,
-    ) -> Result<(), NotAppended> {
+        verification: TransactionVerification,
+    ) -> Result<i64, NotAppended> {
         let role = self.check_leader(epoch.0)?;
-        self.append_as_leader(role, records, false, AppendOrigin::Coordinator, true)
-            .await
-            .map(|_| ())
+        self.append_as_leader(
+            role,
+            records,
+            false,
+            AppendOrigin::Coordinator,
+            verification,
+            true,
+        )
+        .await
+        .map(|appended| appended.last_offset + 1)
     }
 
     /// Appends a batch of a coordinator like `append_coordinator_records`, but returns `None` if
@@ -354,13 +474,14 @@ impl Partition {
         &self,
         epoch: LeaderEpoch,
         records: &Bytes,
+        verification: TransactionVerification,
     ) -> Option<Result<(), NotAppended>> {
         let role = match self.check_leader(epoch.0) {
             Ok(role) => role,
-            Err(code) => return Some(Err(code.into())),
+            Err(fault) => return Some(Err(fault.into())),
         };
-        if !role.replicas.has_min_isr() {
-            return Some(Err(ErrorCode::NotEnoughReplicas.into()));
+        if !role.has_min_isr() {
+            return Some(Err(PartitionFault::NotEnoughReplicas.into()));
         }
         if records.len() > INLINE_BYTES {
             return None;
@@ -368,12 +489,14 @@ impl Partition {
         let log = self.try_lock_log()?;
         let appended = self
             .validate_batch(records, AppendOrigin::Coordinator)
-            .and_then(|checked| self.append_locked(log, checked, AppendOrigin::Coordinator, &role));
+            .and_then(|checked| {
+                self.append_locked(log, checked, AppendOrigin::Coordinator, verification, &role)
+            });
         Some(appended.map(|_| ()))
     }
 
     /// Locks the log if an append need not wait for the lock or the first sync of its directory.
-    fn try_lock_log(&self) -> Option<MutexGuard<'_, Log>> {
+    pub(super) fn try_lock_log(&self) -> Option<MutexGuard<'_, Log>> {
         self.log.try_lock().filter(|log| log.is_prepared())
     }
 
@@ -383,10 +506,11 @@ impl Partition {
         records: Bytes,
         is_compressed: bool,
         origin: AppendOrigin,
+        verification: TransactionVerification,
         requires_min_isr: bool,
     ) -> Result<LogAppendInfo, NotAppended> {
-        if requires_min_isr && !role.replicas.has_min_isr() {
-            return Err(ErrorCode::NotEnoughReplicas.into());
+        if requires_min_isr && !role.has_min_isr() {
+            return Err(PartitionFault::NotEnoughReplicas.into());
         }
         let limit = match is_compressed {
             true => INLINE_COMPRESSED_BYTES,
@@ -396,7 +520,7 @@ impl Partition {
         if records.len() <= limit {
             let batch = self.validate_batch(&records, origin)?;
             if let Some(log) = self.try_lock_log() {
-                return self.append_locked(log, batch, origin, &role);
+                return self.append_locked(log, batch, origin, verification, &role);
             }
             checked = Some(batch);
         }
@@ -406,11 +530,10 @@ impl Partition {
                 Some(batch) => batch,
                 None => this.validate_batch(&records, origin)?,
             };
-            this.append_locked(this.log.lock(), batch, origin, &role)
+            this.append_locked(this.log.lock(), batch, origin, verification, &role)
         };
         let appended = tasks::spawn_blocking(work).await;
-        // A panic on the blocking pool has already been logged.
-        appended.unwrap_or_else(|_| Err(ErrorCode::UnknownServerError.into()))
+        appended.unwrap_or_else(|_| Err(PartitionFault::Panicked.into()))
     }
 
     fn validate_batch(
@@ -433,17 +556,18 @@ impl Partition {
         mut log: MutexGuard<'_, Log>,
         batch: ValidatedBatch,
         origin: AppendOrigin,
+        verification: TransactionVerification,
         role: &LeaderAndIsr,
     ) -> Result<LogAppendInfo, NotAppended> {
         // The leader may have changed while this append waited for the lock.
-        if self.leader_and_isr().leader_epoch != role.leader_epoch || self.is_deleted() {
-            return Err(ErrorCode::NotLeaderOrFollower.into());
+        if self.leadership().state().leader_epoch != role.leader_epoch || self.is_removed() {
+            return Err(PartitionFault::NotLeader.into());
         }
         let context = AppendContext {
             origin,
             leader_epoch: role.leader_epoch,
             now_ms: clock::wall_ms(),
-            verification: TransactionVerification::NotRequired,
+            verification,
         };
         let has_producer = batch.header.has_producer_id();
         let appended = log.append_validated(batch, context);
@@ -457,70 +581,77 @@ impl Partition {
                 Ok(appended)
             }
             Err(AppendError::Rejected(rejection)) => Err(NotAppended::Rejected(rejection)),
-            Err(AppendError::Fault(fault)) => {
-                self.report_fault(&fault);
-                Err(ErrorCode::KafkaStorageError.into())
-            }
-            Err(AppendError::UnexpectedOffset { .. } | AppendError::Corrupt(_)) => {
-                Err(ErrorCode::UnknownServerError.into())
-            }
+            Err(AppendError::Fault(fault)) => Err(self.write_failed(fault).into()),
         }
     }
 
-    /// Deletes all records before `offset`, or all committed records if it is -1. Returns the new
-    /// log start offset. Segments without remaining records are removed from the disk after
-    /// `delay`, so that current readers can finish.
+    /// Deletes the leader's records before `offset`, or all committed records if it is -1. Returns
+    /// the offset that this stands for.
     pub(crate) async fn delete_records(
         self: &Arc<Self>,
         offset: i64,
-        delay: Duration,
-    ) -> Result<i64, ErrorCode> {
+    ) -> Result<i64, PartitionFault> {
         let this = self.clone();
-        let work = tasks::spawn_blocking(move || this.delete_records_locked(offset, delay));
-        work.await.unwrap_or(Err(ErrorCode::UnknownServerError))
+        let work = tasks::spawn_blocking(move || this.delete_records_locked(offset));
+        work.await.unwrap_or(Err(PartitionFault::Panicked))
     }
 
-    fn delete_records_locked(&self, offset: i64, delay: Duration) -> Result<i64, ErrorCode> {
-        let mut log = self.log.lock();
+    fn delete_records_locked(&self, offset: i64) -> Result<i64, PartitionFault> {
+        let log = self.log.lock();
         self.check_leader(-1)?;
         let high_watermark = self.high_watermark();
         let offset = if offset == -1 { high_watermark } else { offset };
         if !(0..=high_watermark).contains(&offset) {
-            return Err(ErrorCode::OffsetOutOfRange);
+            return Err(PartitionFault::OffsetOutOfRange);
         }
-        let deleted_files = match log.advance_log_start_offset(offset) {
-            Ok(true) => log.delete_segments_below(offset).map(Some),
-            unchanged => unchanged.map(|_| None),
-        };
-        let start = log.log_start_offset();
-        drop(log);
-        match deleted_files {
-            Ok(Some(deleted_files)) => {
-                self.background.request_checkpoint();
-                if !deleted_files.is_empty() {
-                    let files = PendingDeletion::Files(deleted_files);
-                    self.background
-                        .schedule_deletion(clock::now() + delay, files);
-                }
-                self.waiters.wake_all();
-                Ok(start)
-            }
-            Ok(None) => Ok(start),
-            Err(fault) => {
-                self.report_fault(&fault);
-                Err(ErrorCode::KafkaStorageError)
-            }
-        }
+        self.raise_log_start(log, offset).map(|()| offset)
     }
 
-    /// Reports a fault of the log, unless the partition was deleted and its files may be missing.
+    /// Raises the log start offset and deletes the segments below it. Blocks on disk I/O.
+    pub(super) fn raise_log_start(
+        &self,
+        mut log: MutexGuard<'_, Log>,
+        offset: i64,
+    ) -> Result<(), PartitionFault> {
+        let failed = |fault| self.write_failed(fault);
+        if !log.advance_log_start_offset(offset).map_err(failed)? {
+            return Ok(());
+        }
+        let deleted_files = log.delete_segments_below(offset).map_err(failed)?;
+        drop(log);
+        self.background.request_checkpoint();
+        if !deleted_files.is_empty() {
+            self.delete_files_later(deleted_files);
+        }
+        self.wake_all();
+        Ok(())
+    }
+
+    /// Reports a failed write and returns the fault for the caller.
+    pub(super) fn write_failed(&self, fault: Fault) -> PartitionFault {
+        self.report_fault(&fault);
+        if fault.is_disk_full() {
+            let (node, state) = (self.local_node, self.leader_and_isr());
+            let is_all_committed = self.high_watermark() == self.reader.log_end_offset();
+            let withdraws =
+                self.withdrawal
+                    .lock()
+                    .disk_full(node, &state, is_all_committed, clock::now());
+            if withdraws {
+                self.background.dir_assignments.insert(self.key());
+            }
+        }
+        PartitionFault::write(fault)
+    }
+
+    /// Reports a fault of the log, unless the partition was removed and its files may be missing.
     pub(super) fn report_fault(&self, fault: &Fault) {
-        if !self.is_deleted() {
+        if !self.is_removed() {
             self.background.report_fault(&self.name, fault);
         }
     }
 
-    fn after_append(&self, appended: &LogAppendInfo) {
+    pub(super) fn after_append(&self, appended: &LogAppendInfo) {
         if appended.flush_deadline != FlushDeadline::NoDeadline {
             self.schedule_required_flush(appended);
         }
@@ -531,29 +662,15 @@ impl Partition {
         if appended.rolled {
             self.background.request_flush(&self.name);
         }
-        self.advance_high_watermark();
-    }
-
-    /// Raises the high watermark as far as the in-sync replicas allow, and wakes waiting requests.
-    pub(super) fn advance_high_watermark(&self) {
-        let role = self.leader_and_isr();
-        if role.leader != self.local_node {
-            return;
-        }
-        let end = self.visible_end_offset();
-        let before = self.high_watermark.load(Ordering::Acquire);
-        // This node does not serve follower fetches yet, so the offsets of followers are unknown.
-        let now = role
-            .replicas
-            .high_watermark(self.local_node, end, before, |_| before);
-        if self.high_watermark.fetch_max(now, Ordering::AcqRel) < now {
-            self.waiters.wake_all();
-            self.queue_for_cleanup();
-        }
+        self.handle_event(Leadership::appended);
+        self.log_end_waiters.wake_all();
     }
 
     /// Finds the file range with the requested records, on the blocking pool if the disk is needed.
-    pub(crate) async fn locate_records(&self, range: ReadRange) -> Result<LookupResult, ErrorCode> {
+    pub(crate) async fn locate_records(
+        &self,
+        range: ReadRange,
+    ) -> Result<LookupResult, PartitionFault> {
         if let Some(located) = self.reader.locate_in_memory(&range) {
             return Ok(located);
         }
@@ -571,7 +688,7 @@ impl Partition {
         &self,
         offset: i64,
         slice: &LogSlice,
-    ) -> Result<Vec<AbortedTxn>, ErrorCode> {
+    ) -> Result<Vec<AbortedTxn>, PartitionFault> {
         if let Some(none) = self.reader.aborted_transactions_in_memory(slice) {
             return Ok(none);
         }
@@ -599,17 +716,14 @@ impl Partition {
     pub(crate) async fn run_blocking_read<T: Send + 'static>(
         &self,
         read: impl FnOnce() -> Result<T, Fault> + Send + 'static,
-    ) -> Result<T, ErrorCode> {
+    ) -> Result<T, PartitionFault> {
         match tasks::spawn_blocking(read).await {
             Ok(Ok(found)) => Ok(found),
             Ok(Err(fault)) => {
                 self.report_read_fault(&fault);
-                match fault.is_corruption() {
-                    true => Err(ErrorCode::CorruptMessage),
-                    false => Err(ErrorCode::KafkaStorageError),
-                }
+                Err(PartitionFault::read(fault))
             }
-            Err(_) => Err(ErrorCode::UnknownServerError),
+            Err(_) => Err(PartitionFault::Panicked),
         }
     }
 

@@ -3,94 +3,13 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use parking_lot::Mutex;
-use tokio::sync::Notify;
-
+use super::changed_partitions::{ChangedPartitions, PartitionKey, VisitTimers, WallClockMs};
 use super::manager::ReplicaManager;
 use super::partition::Partition;
-use crate::base::TopicId;
-use crate::base::timers::Timers;
 use crate::os::clock;
 use crate::os::tasks::{self, Tasks};
-
-pub(super) type PartitionKey = (TopicId, i32);
-/// Milliseconds since 1970 on the wall clock.
-pub(super) type WallClockMs = i64;
-
-/// Maximum wait for a time of the wall clock, which may be adjusted meanwhile.
-const WAIT_MAX: Duration = Duration::from_secs(24 * 3600);
-
-/// Partitions that changed since the last round.
-#[derive(Debug, Default)]
-pub(crate) struct ChangedPartitions {
-    keys: Mutex<HashSet<PartitionKey>>,
-    not_empty: Notify,
-}
-
-impl ChangedPartitions {
-    /// Marks a partition as changed, so that the next round visits it.
-    pub(super) fn insert(&self, key: PartitionKey) {
-        let mut keys = self.keys.lock();
-        if keys.is_empty() {
-            self.not_empty.notify_one();
-        }
-        keys.insert(key);
-    }
-
-    pub(super) async fn wait_until_not_empty(&self) {
-        while self.keys.lock().is_empty() {
-            self.not_empty.notified().await;
-        }
-    }
-
-    fn take_all(&self) -> HashSet<PartitionKey> {
-        std::mem::take(&mut *self.keys.lock())
-    }
-}
-
-/// Timers of partitions that must be visited again even if they do not change.
-#[derive(Debug, Default)]
-pub(super) struct VisitTimers(Timers<PartitionKey>);
-
-impl VisitTimers {
-    pub(super) async fn wait_for_next(&self) {
-        match self.0.next() {
-            Some(at) => clock::sleep_until(at).await,
-            None => std::future::pending().await,
-        }
-    }
-
-    /// Returns all changed partitions and those whose timer has expired, and removes their timers.
-    pub(super) fn take_due(
-        &mut self,
-        changed: &ChangedPartitions,
-        now: Instant,
-    ) -> HashSet<PartitionKey> {
-        let mut keys = changed.take_all();
-        for key in &keys {
-            self.0.cancel(key);
-        }
-        while let Some(key) = self.0.pop_due(now) {
-            keys.insert(key);
-        }
-        keys
-    }
-
-    /// Sets a timer for wall-clock time `at_ms`. The last argument is the current time on both
-    /// clocks.
-    pub(super) fn set_timer(
-        &mut self,
-        key: PartitionKey,
-        at_ms: i64,
-        (now, wall_ms): (Instant, i64),
-    ) {
-        let wait = u64::try_from(at_ms.saturating_sub(wall_ms)).unwrap_or(0);
-        self.0
-            .set(key, now + Duration::from_millis(wait).min(WAIT_MAX));
-    }
-}
 
 impl ReplicaManager {
     /// Visits partitions in rounds until the task group stops, but none while no partition has
@@ -140,27 +59,5 @@ impl ReplicaManager {
             Some((key, visit(&partition)?))
         };
         keys.into_iter().filter_map(visit).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::base::Uuid;
-
-    #[test]
-    fn a_changed_or_due_partition_is_visited_once() {
-        let (changed, mut due) = (ChangedPartitions::default(), VisitTimers::default());
-        let key = |index| (TopicId(Uuid::ONE), index);
-        let now = clock::now();
-        due.set_timer(key(1), 1500, (now, 1000));
-        due.set_timer(key(2), 9000, (now, 1000));
-        due.set_timer(key(3), 1200, (now, 1000));
-        changed.insert(key(3));
-        changed.insert(key(4));
-        assert_eq!(due.take_due(&changed, now), HashSet::from([key(3), key(4)]));
-        let later = now + Duration::from_secs(1);
-        assert_eq!(due.take_due(&changed, later), HashSet::from([key(1)]));
-        assert_eq!(due.take_due(&changed, later), HashSet::new());
     }
 }

@@ -7,10 +7,10 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use super::changed_partitions::WallClockMs;
 use super::config::duration_from_ms;
 use super::manager::ReplicaManager;
 use super::partition::Partition;
-use super::partition_rounds::WallClockMs;
 use crate::os::clock;
 use crate::os::tasks::Tasks;
 
@@ -60,10 +60,10 @@ impl ReplicaManager {
 mod tests {
     use super::*;
     use crate::log::config::LogConfig;
-    use crate::log::producers::AppendOrigin;
+    use crate::log::producers::TransactionVerification;
+    use crate::log::rejection::{ProducerFault, RejectionReason};
     use crate::log::testkit::{batch, producer_batch};
     use crate::os::disk::TempDir;
-    use crate::protocol::error::ErrorCode;
     use crate::replica::partition::NotAppended;
     use crate::replica::testkit::leader;
 
@@ -76,7 +76,8 @@ mod tests {
             ..LogConfig::default()
         };
         let partition = leader(&dir, config);
-        let append = |records| partition.append(records, false, AppendOrigin::Client, true);
+        let append =
+            |records| partition.append(records, false, TransactionVerification::NotRequired, true);
         let is_scheduled = &partition.is_producer_expiry_scheduled;
         let is_scheduled = || is_scheduled.load(Ordering::Acquire);
         append(batch(1, 10)).await.unwrap();
@@ -88,7 +89,8 @@ mod tests {
         let Err(NotAppended::Rejected(far)) = far else {
             panic!("{far:?}");
         };
-        assert_eq!(far.refusal.code, ErrorCode::OutOfOrderSequenceNumber);
+        let out_of_order = RejectionReason::Producer(ProducerFault::OutOfOrderSequence);
+        assert_eq!(far.reason.to_string(), out_of_order.to_string());
         assert_eq!(partition.expire_producers(1999), Some(2000));
         assert!(is_scheduled());
         assert_eq!(partition.with_log(|log| log.active_producers()).len(), 1);

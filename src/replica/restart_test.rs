@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use super::dir_moves_test::{TestNode, batches, topic_partition};
+use super::partition::Removal;
 use crate::log::log::Log;
 use crate::os::disk::{Disk, OpenMode, TempDir};
 use crate::os::random::TestRng;
@@ -79,7 +80,7 @@ fn a_new_topic_ignores_checkpoints_of_a_deleted_topic_with_its_name() {
     assert!(raised.unwrap());
     checkpoint(&node);
     // The node stops after the directory was renamed and before the checkpoints are written.
-    node.partition().mark_deleted();
+    node.partition().mark_removed(Removal::TopicDeleted);
     assert!(
         node.manager
             .dirs()

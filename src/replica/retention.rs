@@ -7,10 +7,10 @@ use std::sync::atomic::Ordering;
 use tracing::{info, warn};
 
 use super::background_work::PendingDeletion;
+use super::changed_partitions::{PartitionKey, WallClockMs};
 use super::config::duration_from_ms;
 use super::manager::ReplicaManager;
 use super::partition::Partition;
-use super::partition_rounds::{PartitionKey, WallClockMs};
 use crate::log::log::DeletedFiles;
 use crate::log::retention::{DeletionReason, RetentionPlan};
 use crate::os::clock;
@@ -31,6 +31,12 @@ impl Partition {
         }
     }
 
+    /// Queues the partition even if it is queued, because a new `cleanup.policy` has another queue.
+    pub(super) fn requeue_for_cleanup(&self) {
+        self.is_cleanup_queued.store(false, Ordering::Release);
+        self.queue_for_cleanup();
+    }
+
     pub(super) fn key(&self) -> PartitionKey {
         (self.topic_id, self.name.partition)
     }
@@ -41,7 +47,7 @@ impl Partition {
         // Any change from now on queues the partition for the next round.
         self.is_cleanup_queued.store(false, Ordering::Release);
         loop {
-            if self.is_deleted() || self.is_offline() {
+            if self.is_removed() || self.is_offline() {
                 return None;
             }
             let now_ms = clock::wall_ms();
@@ -71,7 +77,7 @@ impl Partition {
             self.log_deleted_segments(&retained.plan);
             self.background.request_checkpoint();
             self.delete_files_later(retained.deleted_files);
-            self.waiters.wake_all();
+            self.wake_all();
             if !retained.has_more {
                 return retained.plan.next_check_ms;
             }

@@ -10,11 +10,11 @@ use super::config;
 use super::manager::ReplicaManager;
 use super::metadata_updates::assigned_dir;
 use super::recovery_progress::RecoveryProgressLog;
-use crate::base::{TopicId, TopicPartition};
+use crate::base::{NodeId, TopicId, TopicPartition};
 use crate::log::dirs::log_dir::{LogDir, PartitionDir};
 use crate::log::dirs::{LoadOptions, LogHandle};
 use crate::log::fault::Fault;
-use crate::log::recovery::RecoveryProgress;
+use crate::log::recovery::{GapPolicy, RecoveryProgress};
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::topics::{self, Topic};
 use crate::os::clock;
@@ -38,6 +38,7 @@ impl ReplicaManager {
             .num_recovery_threads_per_data_dir;
         let loaded = self.dirs.load(&LoadOptions {
             config_of: &log_config,
+            gap_policy_of: &|name| self.gap_policy(image, name),
             threads_per_dir: usize::try_from(threads).unwrap_or(1),
             now_ms: clock::wall_ms(),
             progress: &progress,
@@ -61,10 +62,33 @@ impl ReplicaManager {
                 self.resume_move(&partition, copy);
             }
         }
+        self.effective_image.send_replace(image.clone());
         self.is_loaded.store(true, Ordering::Release);
-        self.warn_of_open_transactions();
         let took = clock::now().duration_since(started);
         info!(logs = self.dirs.logs().len(), ?took, "the logs are open");
+    }
+
+    /// A follower never fetches what is missing before its log end, so its log must end at a gap.
+    /// That is safe if another replica has all committed records.
+    fn gap_policy(&self, image: &MetadataImage, name: &TopicPartition) -> GapPolicy {
+        let Some((_, partition)) = find_registration(image, name) else {
+            return GapPolicy::Keep;
+        };
+        let has_only_others =
+            |replicas: &[NodeId]| !replicas.is_empty() && !replicas.contains(&self.node);
+        // Without a leader, this replica is elected after all if the eligible ones have crashed too.
+        // A compacted log, whose gaps are usually harmless, must then still have its records.
+        let is_compacted = || {
+            config::partition_config(&self.options, image, &name.topic)
+                .log
+                .compact
+        };
+        match has_only_others(&partition.isr)
+            || (has_only_others(&partition.elr) && !is_compacted())
+        {
+            true => GapPolicy::Truncate,
+            false => GapPolicy::Keep,
+        }
     }
 
     fn set_aside_stray_logs(&self, image: &MetadataImage) {

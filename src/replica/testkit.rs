@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use super::partition::{LeaderAndIsr, Partition};
-use crate::base::{NodeId, TopicId, TopicPartition, Uuid};
+use super::isr::LeaderAndIsr;
+use super::partition::Partition;
+use crate::base::{LeaderEpoch, NodeId, TopicId, TopicPartition, Uuid};
 use crate::log::config::LogConfig;
 use crate::log::testkit::{new_log, open_log_dirs};
+use crate::metadata::image::brokers::Brokers;
 use crate::os::disk::TempDir;
 
 /// Creates a partition with this log configuration and makes this node its leader.
@@ -16,7 +18,15 @@ pub(crate) fn leader(dir: &TempDir, config: LogConfig) -> Arc<Partition> {
     let log = dirs.create(new_log(&name, Some(id)), None).unwrap();
     log.log.lock().set_config(config.into());
     let partition = Partition::new(id, NodeId(1), name, log, Arc::default());
-    let role = LeaderAndIsr::sole_replica(NodeId(1));
-    partition.set_leader_and_isr(role).unwrap();
+    let role = LeaderAndIsr {
+        leader: NodeId(1),
+        leader_epoch: LeaderEpoch(0),
+        replicas: vec![NodeId(1)],
+        isr: vec![NodeId(1)],
+        ..LeaderAndIsr::unknown()
+    };
+    partition
+        .set_leader_and_isr(role, &Brokers::default())
+        .unwrap();
     Arc::new(partition)
 }

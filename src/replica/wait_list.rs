@@ -1,13 +1,12 @@
 //! Wakes requests that wait for a change of a partition: for more records, or for replicas. They
 //! register before they check their condition.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-
-use crate::base::FastMap;
 
 /// The tasks that wait for changes of one partition.
 #[derive(Debug, Default)]
@@ -19,7 +18,7 @@ pub(crate) struct WaitList {
 #[derive(Debug, Default)]
 struct RegisteredWaiters {
     next_key: u64,
-    wakers: FastMap<u64, Arc<Notify>>,
+    wakers: BTreeMap<u64, Arc<Notify>>,
 }
 
 /// A registration in a wait list, which ends when it is dropped.
@@ -57,9 +56,6 @@ impl Drop for WaitRegistration {
     fn drop(&mut self) {
         let mut waiting = self.list.waiting.lock();
         waiting.wakers.remove(&self.key);
-        if waiting.wakers.is_empty() {
-            waiting.wakers.shrink_to(4);
-        }
         self.list
             .count
             .store(waiting.wakers.len(), Ordering::SeqCst);

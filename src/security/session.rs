@@ -1,7 +1,12 @@
-//! The session of a connection: its listener and the addresses of both ends.
+//! The session of a connection: its listener, the addresses of both ends and the principal.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+
+use tokio::sync::watch;
+
+use super::principal::Principal;
+use super::quota::ReadPause;
 
 /// Whether a listener serves the broker or the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,7 +18,7 @@ pub(crate) enum ListenerKind {
 }
 
 /// What a node knows about the client of one connection.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Session {
     /// The name of the listener that accepted the connection.
     pub(crate) listener: Arc<str>,
@@ -22,4 +27,24 @@ pub(crate) struct Session {
     pub(crate) peer: SocketAddr,
     /// The address of this node to which the client connected.
     pub(crate) local: SocketAddr,
+    /// The identity that ACLs and quotas apply to.
+    pub(crate) principal: Principal,
+    /// How long the connection reads nothing, because its client exceeded a quota.
+    pub(crate) read_pause: ReadPause,
+    pub(crate) end: SessionEnd,
+}
+
+/// Reports the end of a session. It allocates nothing until it is watched.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SessionEnd(OnceLock<watch::Sender<()>>);
+
+impl SessionEnd {
+    /// Returns a channel that closes when the connection and all its requests have ended.
+    pub(crate) fn watch(&self) -> watch::Receiver<()> {
+        self.0.get_or_init(watch::Sender::default).subscribe()
+    }
+
+    pub(crate) fn is_watched(&self) -> bool {
+        self.0.get().is_some()
+    }
 }

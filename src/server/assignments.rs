@@ -5,86 +5,104 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kafka_protocol::messages::AssignReplicasToDirsRequest;
+use kafka_protocol::messages::assign_replicas_to_dirs_request::{
+    DirectoryData, PartitionData, TopicData,
+};
 use tokio::sync::watch;
 use tracing::{debug, warn};
 
-use super::lifecycle::RegisteredBroker;
+use super::parts::NodeParts;
 use crate::base::{DirectoryId, TopicId};
-use crate::controller::requests::{AssignReplicas, PartitionsByTopicId};
+use crate::client::ControllerChannel;
 use crate::os::clock;
-use crate::os::tasks::Tasks;
+use crate::protocol::error::ErrorCode;
 use crate::replica::dir_assignments::DirAssignmentReport;
 use crate::replica::manager::ReplicaManager;
 
 /// The number of replicas in one request (AssignReplicasToDirsRequest.MAX_ASSIGNMENTS_PER_REQUEST).
 const MAX_REPLICAS_PER_REQUEST: usize = 2250;
 /// The delay before a rejected request is sent again.
-const RETRY_DELAY: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The time after which a request without a response is sent again.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The ids of failed log directories, which the next heartbeat reports.
-pub(super) type FailedDirectories = watch::Receiver<Vec<DirectoryId>>;
-
-/// Reports each change until the task group stops. Returns the failed directories.
+/// Reports each change until the node stops. Heartbeats report what `failed` receives.
 pub(super) fn report_directories(
-    broker: &RegisteredBroker,
+    node: &NodeParts,
+    channel: ControllerChannel,
+    broker_epoch: i64,
     replicas: &Arc<ReplicaManager>,
-    tasks: &Tasks,
-) -> FailedDirectories {
-    let (failed, failed_directories) = watch::channel(Vec::new());
-    let (broker, replicas, group) = (broker.clone(), replicas.clone(), tasks.clone());
-    tasks.spawn("replica-places", async move {
-        loop {
-            tokio::select! {
-                biased;
-                () = group.stopped() => return,
-                () = replicas.wait_for_dir_changes() => {}
+    failed: watch::Sender<Vec<DirectoryId>>,
+) {
+    let replicas = replicas.clone();
+    let request = AssignReplicasToDirsRequest::default()
+        .with_broker_id(node.id.0.into())
+        .with_broker_epoch(broker_epoch);
+    node.tasks
+        .spawn_until_stopped("replica-places", async move {
+            loop {
+                replicas.wait_for_dir_changes().await;
+                let DirAssignmentReport {
+                    replicas: moved,
+                    failed_dirs: now,
+                } = replicas.take_dir_assignment_report(MAX_REPLICAS_PER_REQUEST);
+                if !moved.is_empty() && !assign_replicas(&channel, request.clone(), &moved).await {
+                    replicas.requeue_dir_assignments(&moved);
+                    clock::sleep(RETRY_DELAY).await;
+                    continue;
+                }
+                // Failed directories are published after the assignments, so that the controller elects
+                // no new leader for a replica that has left such a directory.
+                failed.send_if_modified(|before| {
+                    let is_news = *before != now;
+                    *before = now;
+                    is_news
+                });
             }
-            let DirAssignmentReport {
-                replicas: moved,
-                failed_dirs: now,
-            } = replicas.take_dir_assignment_report(MAX_REPLICAS_PER_REQUEST);
-            if !moved.is_empty() && !assign_replicas(&broker, &moved).await {
-                replicas.requeue_dir_assignments(&moved);
-                clock::sleep(RETRY_DELAY).await;
-                continue;
-            }
-            // Failed directories are published after the assignments, so that the controller elects
-            // no new leader for a replica that has left such a directory.
-            failed.send_if_modified(|before| {
-                let is_news = *before != now;
-                *before = now;
-                is_news
-            });
-        }
-    });
-    failed_directories
+        });
 }
 
-async fn assign_replicas(broker: &RegisteredBroker, moved: &[(TopicId, i32, DirectoryId)]) -> bool {
-    let mut directories: BTreeMap<DirectoryId, BTreeMap<TopicId, Vec<i32>>> = BTreeMap::new();
+async fn assign_replicas(
+    channel: &ControllerChannel,
+    mut request: AssignReplicasToDirsRequest,
+    moved: &[(TopicId, i32, DirectoryId)],
+) -> bool {
+    let mut directories: BTreeMap<DirectoryId, BTreeMap<TopicId, Vec<PartitionData>>> =
+        BTreeMap::new();
     for (topic, index, directory) in moved {
         let topics = directories.entry(*directory).or_default();
-        topics.entry(*topic).or_default().push(*index);
+        topics
+            .entry(*topic)
+            .or_default()
+            .push(PartitionData::default().with_partition_index(*index));
     }
-    let partitions = |topics: BTreeMap<TopicId, Vec<i32>>| topics.into_iter().collect();
-    let directories = directories
-        .into_iter()
-        .map(|(directory, topics)| -> (_, PartitionsByTopicId) { (directory, partitions(topics)) });
+    for (id, topics) in directories {
+        let topics = topics.into_iter().map(|(id, partitions)| {
+            TopicData::default()
+                .with_topic_id(id.0.into())
+                .with_partitions(partitions)
+        });
+        request.directories.push(
+            DirectoryData::default()
+                .with_id(id.0.into())
+                .with_topics(topics.collect()),
+        );
+    }
     debug!(
         replicas = moved.len(),
         "reporting the directories of replicas to the controller"
     );
-    let response = broker.controller.send(AssignReplicas {
-        broker_id: broker.node_id,
-        broker_epoch: broker.epoch,
-        directories: directories.collect(),
-    });
-    match response.await {
+    let response = channel.call(&request, REQUEST_TIMEOUT).await;
+    let reason = match response.map(|it| ErrorCode::check(it.error_code)) {
         // Rejected partitions were deleted or belong to another broker by now.
-        Ok(_) => true,
-        Err(refusal) => {
-            warn!(%refusal, "the controller rejected the directories of replicas");
-            false
-        }
-    }
+        Ok(Ok(())) => return true,
+        Ok(Err(code)) => code.name().to_owned(),
+        Err(error) => error.to_string(),
+    };
+    warn!(
+        reason,
+        "the directories of replicas cannot be reported to the controller"
+    );
+    false
 }

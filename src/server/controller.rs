@@ -5,7 +5,11 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tracing::info;
 
-use crate::api::controller::ActiveController;
+use super::listeners::BoundListeners;
+use super::parts::NodeParts;
+use super::settings;
+use crate::api::controller::{ActiveController, ControllerServices};
+use crate::api::{ApiDispatcher, LocalDispatcher};
 use crate::base::NodeId;
 use crate::controller::Controller;
 use crate::controller::requests::{Event, WriteRecords};
@@ -19,11 +23,39 @@ use crate::metadata::image::MetadataImage;
 use crate::metadata::record::Record;
 use crate::os::clock;
 use crate::os::tasks::Tasks;
-use crate::quorum::Quorum;
+use crate::quorum::QuorumView;
+
+/// Starts the controller of a node and its listeners. Returns its handlers for this node's requests.
+pub(super) async fn start(
+    node: &NodeParts,
+    bootstrap_records: Option<Vec<Record>>,
+    listeners: BoundListeners,
+    listener_tasks: &Tasks,
+) -> Arc<LocalDispatcher> {
+    let settings = Arc::new(settings::controller_settings(node));
+    let records = bootstrap_records.unwrap_or_else(bootstrap::default_feature_records);
+    let mut active = run_while_leader(&node.quorum, node.id, settings, records, &node.tasks);
+    if node.quorum.is_only_voter() {
+        // This saves the first requests a retry.
+        active.wait_until_available().await;
+    }
+    let services = Arc::new(ControllerServices {
+        node: node.services(node.quorum.image(), listener_tasks),
+        active,
+        applied: node.applied.subscribe(),
+    });
+    listeners.serve(
+        ApiDispatcher::Controller(services.clone()),
+        node,
+        listener_tasks,
+    );
+    let listener = settings::controller_listener(node.options.startup_config());
+    Arc::new(LocalDispatcher::new(services, listener))
+}
 
 /// Runs a controller whenever this node leads the quorum.
-pub(super) fn run_while_leader(
-    quorum: &Arc<Quorum>,
+fn run_while_leader(
+    quorum: &QuorumView,
     node_id: NodeId,
     settings: Arc<ControllerSettings>,
     bootstrap_records: Vec<Record>,
@@ -35,6 +67,7 @@ pub(super) fn run_while_leader(
     let group = tasks.clone();
     tasks.spawn("controller", async move {
         loop {
+            sender.send_replace(None);
             let now = *leadership.borrow_and_update();
             let led = quorum
                 .open_journal(now.epoch)
@@ -82,7 +115,7 @@ where
         settings.clone(),
         now,
     );
-    let no_effects = |effect: <Controller as Machine>::Effect| match effect {};
+    let no_effects = |effect: <Controller as Machine>::Effect, _: &_| match effect {};
     driver::spawn(
         tasks,
         "controller",

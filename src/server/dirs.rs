@@ -10,9 +10,9 @@ use tracing::{error, info};
 use crate::base::DirectoryId;
 use crate::config::BrokerConfig;
 use crate::log;
-use crate::log::dirs::layout::MetaProperties;
 use crate::log::dirs::log_dir::{LockedDir, NodeIdentity};
 use crate::log::dirs::{FailedDir, LogDirs};
+use crate::log::layout::MetaProperties;
 use crate::os::disk::Disk;
 use crate::os::random;
 
@@ -46,6 +46,11 @@ pub(crate) enum Fault {
         .0.display(), .1.display()
     )]
     MisplacedMetadata(PathBuf, PathBuf),
+    #[error(
+        "No readable meta.properties files found: the data directories are empty, and the nodes of a \
+         cluster need the same cluster id. Set cluster.id or CLUSTER_ID, or run `barnabas format`."
+    )]
+    NoClusterId,
 }
 
 /// The data directories of a node, open and locked.
@@ -54,6 +59,8 @@ pub(super) struct OpenedDirectories {
     pub(super) cluster_id: String,
     /// The id of the data directory that contains the metadata log.
     pub(super) metadata_id: DirectoryId,
+    /// Whether this node has taken part in a quorum before.
+    pub(super) has_quorum_state: bool,
     /// The lock of a metadata directory that is not a log directory; released last.
     pub(super) metadata_dir_lock: Option<LockedDir>,
 }
@@ -63,7 +70,7 @@ pub(super) fn open_directories(config: &BrokerConfig) -> Result<OpenedDirectorie
     let absolute = |path: String| Disk.absolute(path.as_ref());
     let paths: Vec<PathBuf> = config.data_dirs().into_iter().map(absolute).collect();
     let metadata = metadata_dir(config);
-    let cluster_id = find_or_create_cluster_id(&paths, &metadata)?;
+    let cluster_id = find_or_create_cluster_id(config, &paths, &metadata)?;
     for path in paths.iter().filter(|path| **path != metadata) {
         let other = path.join(METADATA_LOG_DIR);
         if Disk.exists(&other) {
@@ -103,6 +110,7 @@ pub(super) fn open_directories(config: &BrokerConfig) -> Result<OpenedDirectorie
         dirs,
         cluster_id,
         metadata_id,
+        has_quorum_state: Disk.exists(&metadata.join(METADATA_LOG_DIR).join("quorum-state")),
         metadata_dir_lock: held,
     })
 }
@@ -125,10 +133,16 @@ fn metadata_dir_fault(path: &Path, cause: log::fault::Fault) -> Fault {
     Fault::MetadataDirectory { path, cause }
 }
 
-/// The cluster id from any formatted directory, else from the variable `CLUSTER_ID`, else a new
-/// one. If any directory is formatted, the metadata directory must be as well: an empty one is
+/// The cluster id from any formatted directory, else from `cluster.id` or the variable `CLUSTER_ID`.
+/// A single node can also create one.
+///
+/// If any directory is formatted, the metadata directory must be as well: an empty one is
 /// probably a disk that is not mounted, and a new cluster would not know the existing partitions.
-fn find_or_create_cluster_id(log_dirs: &[PathBuf], metadata_dir: &Path) -> Result<String, Fault> {
+fn find_or_create_cluster_id(
+    config: &BrokerConfig,
+    log_dirs: &[PathBuf],
+    metadata_dir: &Path,
+) -> Result<String, Fault> {
     let mut sorted: Vec<&Path> = log_dirs.iter().map(PathBuf::as_path).collect();
     sorted.push(metadata_dir);
     sorted.sort_unstable();
@@ -150,9 +164,15 @@ fn find_or_create_cluster_id(log_dirs: &[PathBuf], metadata_dir: &Path) -> Resul
     if known.is_some() && !is_metadata_known {
         return Err(Fault::MissingMetadata(metadata_dir.to_owned()));
     }
-    let given = std::env::var("CLUSTER_ID").ok().filter(|id| !id.is_empty());
-    let new = || given.unwrap_or_else(|| random::random_uuid().to_string());
-    Ok(known.unwrap_or_else(new))
+    let given = config
+        .given
+        .get("cluster.id")
+        .map(|id| id.trim().to_owned());
+    let given = given
+        .or_else(|| std::env::var("CLUSTER_ID").ok())
+        .filter(|id| !id.is_empty());
+    let new = || (!config.names_other_controllers()).then(|| random::random_uuid().to_string());
+    known.or(given).or_else(new).ok_or(Fault::NoClusterId)
 }
 
 /// The data directory that contains the metadata log.

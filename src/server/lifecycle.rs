@@ -1,168 +1,254 @@
-//! The lifecycle of a broker: registration, unfencing, heartbeats and controlled shutdown.
+//! The heartbeats of a registered broker, with which it asks to be unfenced and to shut down
+//! (BrokerLifecycleManager).
+//!
+//! Besides at its interval, a heartbeat is sent whenever something waits for it: a new controller, a
+//! closed connection, a failed directory, or another broker that is shutting down.
 
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
+use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use tokio::sync::watch;
 use tracing::{error, info, warn};
 
-use super::assignments::FailedDirectories;
-use crate::api::controller::ActiveController;
-use crate::base::{DirectoryId, NodeId, Uuid};
-use crate::config::BrokerConfig;
-use crate::controller;
-use crate::controller::requests::{Heartbeat, RegisterBroker, RegisterController};
-use crate::metadata::record::Endpoint;
+use super::parts::NodeParts;
+use super::settings::duration_from_ms;
+use crate::base::{DirectoryId, NodeId};
+use crate::client::{ControllerChannel, ControllerLocation};
 use crate::os::clock;
-use crate::os::tasks::Tasks;
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::error::ErrorCode;
+use crate::protocol::tags;
+use crate::quorum::PublishedImage;
 
 /// How long a stopping broker waits until the controller has moved its leaderships away.
-const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a stopping broker waits for any response, which is enough for an election.
+const NO_CONTROLLER_TIMEOUT: Duration = Duration::from_secs(4);
+/// The interval of heartbeats while the broker waits for the permission to stop.
+const SHORT_INTERVAL: Duration = Duration::from_millis(20);
+/// The least time that a heartbeat waits for its response, also if the interval is shorter.
+const RESPONSE_TIMEOUT_MIN: Duration = Duration::from_secs(2);
+/// The longest time that a stopping broker waits for the metadata with its last changes.
+const LAST_METADATA_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The data with which this process registers as a broker and as a controller.
-pub(super) struct Registration {
-    pub(super) node_id: NodeId,
-    pub(super) cluster_id: String,
-    pub(super) incarnation_id: Uuid,
-    pub(super) endpoints: Vec<Endpoint>,
-    pub(super) controller_endpoints: Vec<Endpoint>,
-    pub(super) directories: Vec<DirectoryId>,
-    pub(super) rack: Option<String>,
-    /// The broker epoch that was saved at the last clean shutdown.
-    pub(super) previous_epoch: Option<i64>,
-    pub(super) controller: ActiveController,
+/// The state that a broker asks for. It only moves down this list.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WantedState {
+    Fenced,
+    Unfenced,
+    ShutDown,
 }
 
-impl Registration {
-    /// Registers this process as a controller and as a broker. Returns the broker epoch.
-    pub(super) async fn register(&mut self) -> Result<i64, Refusal> {
-        self.controller.wait_until_available().await;
-        self.controller
-            .send(RegisterController {
-                controller_id: self.node_id,
-                incarnation_id: self.incarnation_id,
-                zk_migration_ready: false,
-                endpoints: self.controller_endpoints.clone(),
-                features: controller::features::supported_features(),
-            })
-            .await?;
-        self.controller
-            .send(RegisterBroker {
-                cluster_id: self.cluster_id.clone(),
-                broker_id: self.node_id,
-                incarnation_id: self.incarnation_id,
-                endpoints: self.endpoints.clone(),
-                features: controller::features::supported_features(),
-                rack: self.rack.clone(),
-                is_migrating_zk_broker: false,
-                directories: self.directories.clone(),
-                previous_broker_epoch: self.previous_epoch.unwrap_or(-1),
-            })
-            .await
-    }
+/// Controls the heartbeats of a broker.
+pub(super) struct Lifecycle {
+    node_id: NodeId,
+    wanted: watch::Sender<WantedState>,
+    failed_directories: watch::Sender<Vec<DirectoryId>>,
+    responses: watch::Receiver<BrokerHeartbeatResponse>,
+    metadata: watch::Receiver<PublishedImage>,
 }
 
-/// A registered broker, which sends heartbeats to the controller.
-#[derive(Clone)]
-pub(super) struct RegisteredBroker {
-    pub(super) node_id: NodeId,
-    pub(super) epoch: i64,
-    pub(super) controller: ActiveController,
-}
-
-impl RegisteredBroker {
-    /// Asks the controller to unfence this broker, which has loaded the metadata.
-    pub(super) async fn unfence(&self, metadata_offset: i64) -> Result<(), Refusal> {
-        let reply = self
-            .controller
-            .send(self.heartbeat(metadata_offset, false))
-            .await?;
-        if reply.is_fenced {
-            let words = "the controller keeps this broker fenced";
-            return Err(Refusal::new(ErrorCode::BrokerNotAvailable, words));
-        }
-        info!(
-            "[BrokerLifecycleManager id={}] The broker has been unfenced. Transitioning from \
-             RECOVERY to RUNNING.",
-            self.node_id
-        );
-        Ok(())
-    }
-
-    /// Sends heartbeats and reports of failed log directories until the task group stops.
-    pub(super) fn send_heartbeats(
-        &self,
-        config: &BrokerConfig,
-        metadata: tokio::sync::watch::Receiver<crate::quorum::PublishedImage>,
-        mut failed_directories: FailedDirectories,
-        tasks: &Tasks,
-    ) {
-        let interval =
-            super::settings::duration_from_ms(config.broker_heartbeat_interval_ms.into());
-        let mut unreported = UnreportedFailure {
-            since: None,
-            timeout: super::settings::duration_from_ms(config.log_dir_failure_timeout_ms),
+impl Lifecycle {
+    /// Sends heartbeats until the node stops. The broker stays fenced for now.
+    pub(super) fn start(node: &NodeParts, channel: ControllerChannel, epoch: i64) -> Self {
+        let config = node.options.startup_config();
+        let responses = watch::Sender::default();
+        let lifecycle = Self {
+            node_id: node.id,
+            wanted: watch::Sender::new(WantedState::Fenced),
+            failed_directories: watch::Sender::default(),
+            responses: responses.subscribe(),
+            metadata: node.applied.subscribe(),
         };
-        let (this, group) = (self.clone(), tasks.clone());
-        tasks.spawn("heartbeats", async move {
-            loop {
-                tokio::select! {
-                    biased;
-                    () = group.stopped() => return,
-                    // The sender lives as long as the task group, so `changed` does not fail.
-                    Ok(()) = failed_directories.changed() => unreported.record(clock::now()),
-                    () = clock::sleep(interval) => {}
-                }
-                let offset = metadata.borrow().end_offset - 1;
-                let heartbeat = Heartbeat {
-                    offline_directories: failed_directories.borrow_and_update().clone(),
-                    ..this.heartbeat(offset, false)
-                };
-                match this.controller.send(heartbeat).await {
-                    Ok(_) => unreported.since = None,
-                    Err(refusal) => warn!(%refusal, "the controller rejected a heartbeat"),
-                }
-                if unreported.has_timed_out(clock::now()) {
-                    error!(
-                        "the broker stops, because it could not report a failed log directory to \
-                         the controller within log.dir.failure.timeout.ms"
-                    );
-                    group.stop();
-                    return;
-                }
+        let heartbeats = Heartbeats {
+            node_id: node.id,
+            epoch,
+            interval: duration_from_ms(config.broker_heartbeat_interval_ms.into()),
+            channel,
+            wanted: lifecycle.wanted.subscribe(),
+            failed_directories: lifecycle.failed_directories.subscribe(),
+            metadata: node.applied.subscribe(),
+            controllers: node.quorum.location(),
+            responses,
+            unreported: UnreportedFailure {
+                since: None,
+                timeout: duration_from_ms(config.log_dir_failure_timeout_ms),
+            },
+        };
+        let tasks = node.tasks.clone();
+        node.tasks.spawn_until_stopped("heartbeats", async move {
+            if let Err(reason) = heartbeats.run().await {
+                error!("the broker stops, because {reason}");
+                tasks.stop();
             }
         });
+        lifecycle
+    }
+
+    /// The channel for the ids of failed log directories, which heartbeats report.
+    pub(super) fn failed_directories(&self) -> watch::Sender<Vec<DirectoryId>> {
+        self.failed_directories.clone()
+    }
+
+    /// Asks the controller to unfence this broker, and waits until the broker has applied that.
+    pub(super) async fn unfence(&mut self) {
+        self.wanted.send_replace(WantedState::Unfenced);
+        let id = self.node_id;
+        // The wait cannot fail: the node owns the sender.
+        let _ = self.metadata.wait_for(|it| !is_fenced(it, id)).await;
+        info!(
+            "[BrokerLifecycleManager id={id}] The broker has been unfenced. Transitioning from \
+             RECOVERY to RUNNING."
+        );
     }
 
     /// Performs a controlled shutdown: the controller first moves leaderships to other brokers.
-    pub(super) async fn shut_down(&self, metadata_offset: i64) {
+    pub(super) async fn shut_down(&mut self) {
+        self.responses.mark_unchanged();
+        self.wanted.send_replace(WantedState::ShutDown);
         let deadline = clock::now() + CONTROLLED_SHUTDOWN_TIMEOUT;
-        while clock::now() < deadline {
-            match self
-                .controller
-                .send(self.heartbeat(metadata_offset, true))
-                .await
-            {
-                Ok(reply) if reply.should_shut_down => return,
-                Ok(_) => clock::sleep(Duration::from_millis(20)).await,
-                Err(refusal) => {
-                    warn!(%refusal, "the controller rejected the controlled shutdown");
-                    return;
-                }
+        loop {
+            let responded =
+                tokio::time::timeout(NO_CONTROLLER_TIMEOUT, self.responses.changed()).await;
+            let response = self.responses.borrow().clone();
+            if response.should_shut_down {
+                break;
+            }
+            let is_unregistered = response.error_code == ErrorCode::StaleBrokerEpoch.code();
+            if !matches!(responded, Ok(Ok(()))) || is_unregistered || clock::now() >= deadline {
+                warn!(
+                    "no controller confirms the controlled shutdown, the broker stops without it"
+                );
+                return;
             }
         }
-        warn!("the controlled shutdown timed out, the broker stops without it");
+        let applied = self.metadata.wait_for(|it| is_fenced(it, self.node_id));
+        let _ = tokio::time::timeout(LAST_METADATA_TIMEOUT, applied).await;
     }
+}
 
-    fn heartbeat(&self, metadata_offset: i64, want_shut_down: bool) -> Heartbeat {
-        Heartbeat {
-            broker_id: self.node_id,
-            broker_epoch: self.epoch,
-            metadata_offset,
-            want_fence: false,
-            want_shut_down,
-            offline_directories: Vec::new(),
+/// The task that sends heartbeats.
+struct Heartbeats {
+    node_id: NodeId,
+    epoch: i64,
+    interval: Duration,
+    channel: ControllerChannel,
+    wanted: watch::Receiver<WantedState>,
+    failed_directories: watch::Receiver<Vec<DirectoryId>>,
+    metadata: watch::Receiver<PublishedImage>,
+    controllers: watch::Receiver<Option<ControllerLocation>>,
+    responses: watch::Sender<BrokerHeartbeatResponse>,
+    unreported: UnreportedFailure,
+}
+
+impl Heartbeats {
+    /// Runs until the broker may stop. An error is the reason why it must.
+    async fn run(mut self) -> Result<(), &'static str> {
+        let (mut reported_directories, mut last_failure) = (0, None);
+        loop {
+            let request = self.next_request();
+            if request.offline_log_dirs.len() > reported_directories {
+                self.unreported.record(clock::now());
+            }
+            let response = self
+                .channel
+                .call(&request, self.interval.max(RESPONSE_TIMEOUT_MIN))
+                .await;
+            let is_urgent = response.is_err() || request.want_shut_down;
+            let failure = match response {
+                Ok(response) => {
+                    let refusal = ErrorCode::check(response.error_code).err();
+                    self.responses.send_replace(response);
+                    refusal.map(|code| code.name().to_owned())
+                }
+                Err(error) => Some(error.to_string()),
+            };
+            match &failure {
+                None => {
+                    (self.unreported.since, reported_directories) =
+                        (None, request.offline_log_dirs.len())
+                }
+                Some(reason) if failure != last_failure => {
+                    warn!("heartbeats to the controller fail: {reason}")
+                }
+                Some(_) => {}
+            }
+            last_failure = failure;
+            if self.responses.borrow().should_shut_down {
+                return Ok(());
+            }
+            self.check_may_continue()?;
+            let interval = if is_urgent {
+                SHORT_INTERVAL
+            } else {
+                self.interval
+            };
+            self.wait_until_due(interval, request.current_metadata_offset)
+                .await;
         }
     }
+
+    fn next_request(&mut self) -> BrokerHeartbeatRequest {
+        self.controllers.mark_unchanged();
+        let wanted = *self.wanted.borrow_and_update();
+        let failed = self.failed_directories.borrow_and_update();
+        BrokerHeartbeatRequest::default()
+            .with_broker_id(self.node_id.0.into())
+            .with_broker_epoch(self.epoch)
+            .with_current_metadata_offset(self.metadata.borrow().end_offset - 1)
+            .with_want_fence(wanted == WantedState::Fenced)
+            .with_want_shut_down(wanted == WantedState::ShutDown)
+            .with_offline_log_dirs(failed.iter().map(|id| id.0.into()).collect())
+            .with_unknown_tagged_field(tags::RECONNECTS_AT_ONCE, Bytes::new())
+    }
+
+    fn check_may_continue(&self) -> Result<(), &'static str> {
+        let metadata = self.metadata.borrow();
+        if metadata
+            .image
+            .brokers
+            .registration(self.node_id)
+            .is_some_and(|it| it.epoch > self.epoch)
+        {
+            return Err("another process has registered with its node.id");
+        }
+        if self.unreported.has_timed_out(clock::now()) {
+            return Err(
+                "it could not report a failed log directory to the controller within \
+                 log.dir.failure.timeout.ms",
+            );
+        }
+        Ok(())
+    }
+
+    async fn wait_until_due(&mut self, interval: Duration, reported_offset: i64) {
+        let id = self.node_id;
+        let is_awaited = |it: &PublishedImage| {
+            let is_any_stopping = || {
+                it.image
+                    .alive_brokers()
+                    .any(|broker| broker.in_controlled_shutdown)
+            };
+            it.end_offset - 1 > reported_offset && (is_fenced(it, id) || is_any_stopping())
+        };
+        tokio::select! {
+            biased;
+            Ok(()) = self.wanted.changed() => {}
+            Ok(()) = self.failed_directories.changed() => {}
+            Ok(()) = self.controllers.changed() => {}
+            Ok(_) = self.metadata.wait_for(is_awaited) => {}
+            () = self.channel.connection_closed() => {}
+            () = clock::sleep(interval) => {}
+        }
+    }
+}
+
+fn is_fenced(metadata: &PublishedImage, broker: NodeId) -> bool {
+    metadata
+        .image
+        .brokers
+        .registration(broker)
+        .is_none_or(|it| it.fenced)
 }
 
 /// The time since when a failed log directory is not reported (OfflineDirEvent in Kafka).

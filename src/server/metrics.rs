@@ -10,16 +10,19 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prometheus::core::Collector;
-use prometheus::{Gauge, GaugeVec, IntCounter, Opts, Registry, TextEncoder};
+use prometheus::{Gauge, GaugeVec, IntCounter, IntGauge, Opts, Registry, TextEncoder};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tracing::{debug, info, warn};
 
+use crate::base::NodeId;
 use crate::os::clock;
 use crate::os::tasks::Tasks;
+use crate::quorum::QuorumView;
 use crate::replica::cleaner_stats::CleanerStats;
 use crate::replica::manager::ReplicaManager;
+use crate::replica::replication_stats::ReplicationStats;
 
 /// The number of clients that are served at once; others wait.
 const MAX_CLIENTS: usize = 8;
@@ -32,7 +35,11 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The metrics of this node.
 pub(super) struct Metrics {
-    replicas: Arc<ReplicaManager>,
+    node: NodeId,
+    /// The replicas of a broker.
+    replicas: Option<Arc<ReplicaManager>>,
+    /// The quorum of a controller.
+    quorum: Option<QuorumView>,
     registry: Registry,
     /// The lock is held while the values of one response are updated and written.
     cleaner: Mutex<CleanerMetrics>,
@@ -136,6 +143,63 @@ impl CleanerMetrics {
     }
 }
 
+/// The metrics of replication with their current values.
+fn replication_metrics(stats: &ReplicationStats) -> prometheus::Result<Registry> {
+    let registry = Registry::new();
+    let options = |name, help| Opts::new(format!("kafka_server_replicamanager_{name}"), help);
+    let gauge = |name, help| register(&registry, IntGauge::with_opts(options(name, help))?);
+    let counter = |name, help| register(&registry, IntCounter::with_opts(options(name, help))?);
+    gauge("partitioncount", "Replicas on this node")?.set(stats.partitions);
+    gauge("offlinereplicacount", "Replicas without a usable log")?.set(stats.offline_replicas);
+    gauge("leadercount", "Partitions that this node leads")?.set(stats.leaders);
+    gauge("underreplicatedpartitions", "Led with a partial ISR")?.set(stats.under_replicated);
+    gauge("atminisrpartitioncount", "Led with the minimum ISR")?.set(stats.at_min_isr);
+    gauge("underminisrpartitioncount", "Led below the minimum ISR")?.set(stats.under_min_isr);
+    gauge("reassigningpartitions", "Led during a reassignment")?.set(stats.reassigning);
+    counter("isrexpands_total", "Additions to an ISR")?.inc_by(stats.isr_expansions);
+    counter("isrshrinks_total", "Removals of lagging followers")?.inc_by(stats.isr_shrinks);
+    counter("failedisrupdates_total", "Refused ISR changes")?.inc_by(stats.failed_isr_updates);
+    let lag = Opts::new(
+        "kafka_server_replicafetchermanager_maxlag",
+        "Most committed records that a follower on this node lacks",
+    );
+    let lag = IntGauge::with_opts(lag.const_label("clientId", "Replica"))?;
+    register(&registry, lag)?.set(stats.follower_lag_max);
+    Ok(registry)
+}
+
+/// The metrics of a controller with their current values. Standby controllers have them too.
+fn controller_metrics(node: NodeId, quorum: &QuorumView) -> prometheus::Result<Registry> {
+    let registry = Registry::new();
+    let gauge = |name, help, count: usize| {
+        let gauge = IntGauge::new(format!("kafka_controller_kafkacontroller_{name}"), help)?;
+        gauge.set(count.try_into().unwrap_or(i64::MAX));
+        registry.register(Box::new(gauge))
+    };
+    let is_active = quorum.leadership().borrow().leader == Some(node);
+    gauge("activecontrollercount", "1 if active", is_active.into())?;
+    let image = quorum.image().borrow().image.clone();
+    let (brokers, alive) = (image.brokers.sorted().len(), image.alive_brokers().count());
+    gauge("activebrokercount", "Unfenced brokers", alive)?;
+    gauge("fencedbrokercount", "Fenced brokers", brokers - alive)?;
+    gauge("globaltopiccount", "Topics", image.topics.iter().count())?;
+    let partitions = || image.topics.iter().flat_map(|it| it.partitions.values());
+    gauge("globalpartitioncount", "Partitions", partitions().count())?;
+    let offline = partitions().filter(|it| !it.has_leader()).count();
+    gauge(
+        "offlinepartitionscount",
+        "Partitions without a leader",
+        offline,
+    )?;
+    let moved = partitions().filter(|it| !it.has_preferred_leader()).count();
+    gauge(
+        "preferredreplicaimbalancecount",
+        "Partitions not led by their first replica",
+        moved,
+    )?;
+    Ok(registry)
+}
+
 /// Registers a metric and returns it.
 fn register<M: Collector + Clone + 'static>(
     registry: &Registry,
@@ -146,11 +210,17 @@ fn register<M: Collector + Clone + 'static>(
 }
 
 impl Metrics {
-    pub(super) fn new(replicas: Arc<ReplicaManager>) -> Self {
+    pub(super) fn new(
+        node: NodeId,
+        replicas: Option<Arc<ReplicaManager>>,
+        quorum: Option<QuorumView>,
+    ) -> Self {
         let registry = Registry::new();
         let cleaner = CleanerMetrics::new(&registry).expect("metric names are valid and unique");
         Self {
+            node,
             replicas,
+            quorum,
             registry,
             cleaner: Mutex::new(cleaner),
         }
@@ -158,9 +228,19 @@ impl Metrics {
 
     /// The current values in the text format of Prometheus.
     fn render(&self) -> String {
-        let cleaner = self.cleaner.lock();
-        cleaner.update(&self.replicas.cleaner_stats());
-        let families = self.registry.gather();
+        let gather = |metrics: prometheus::Result<Registry>| {
+            metrics.expect("metric names are valid and unique").gather()
+        };
+        let mut families = Vec::new();
+        if let Some(replicas) = &self.replicas {
+            let cleaner = self.cleaner.lock();
+            cleaner.update(&replicas.cleaner_stats());
+            families.extend(self.registry.gather());
+            families.extend(gather(replication_metrics(&replicas.replication_stats())));
+        }
+        if let Some(quorum) = &self.quorum {
+            families.extend(gather(controller_metrics(self.node, quorum)));
+        }
         TextEncoder::new()
             .encode_to_string(&families)
             .expect("a string takes any text")

@@ -1,9 +1,12 @@
 //! Starts and stops a node, and connects its parts.
 //!
 //! - `node`: starts all parts of this process in order, and stops them in reverse.
+//! - `parts`: what both roles share. - `listeners`: their sockets. - `fault`: why a start fails.
+//! - `broker`: starts and stops the broker.
 //! - `controller`: runs the active controller while this node leads the quorum.
 //! - `option_rules`: decides which options the controller accepts.
-//! - `lifecycle`: registration, heartbeats and controlled shutdown of the broker.
+//! - `registration`: registers both roles with the active controller.
+//! - `lifecycle`: heartbeats and controlled shutdown of the broker.
 //! - `publish`: passes each new metadata image to all parts of the node.
 //! - `assignments`: reports to the controller which directory contains each replica.
 //! - `dirs`: opens the data directories at the start.
@@ -12,12 +15,17 @@
 //! - `settings`: derives the settings of the quorum and the controller from the options.
 
 mod assignments;
+mod broker;
 pub(crate) mod controller;
 mod dirs;
+mod fault;
 mod lifecycle;
+mod listeners;
 mod metrics;
 pub(crate) mod node;
 mod option_rules;
+mod parts;
 mod publish;
+mod registration;
 mod settings;
 mod unsupported;

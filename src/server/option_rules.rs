@@ -39,7 +39,7 @@ impl ConfigRules for OptionRules {
                 } else {
                     BrokerTarget::Node
                 };
-                alter::check_broker(target, all, &current.layers, &current.config)
+                alter::check_broker(target, all, &current.layers, &current.config).map(|_| ())
             }
             ResourceType::BrokerLogger => Ok(()),
         };

@@ -13,28 +13,57 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tracing::{error, warn};
 
+use super::parts::NodeParts;
 use crate::base::NodeId;
 use crate::config::broker::RawOptions;
 use crate::config::describe::ConfigLayers;
 use crate::config::options::{EffectiveOptions, Options};
 use crate::coordinator::group_coordinator::GroupCoordinator;
+use crate::coordinator::txn_coordinator::TxnCoordinator;
 use crate::metadata::changes::Changes;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::os::tasks::{self, Tasks};
 use crate::quorum::{ImageUpdate, ImageUpdates, PublishedImage};
 use crate::replica::manager::ReplicaManager;
+use crate::security::tls::TlsListeners;
 
 /// Passes metadata images to the parts of this node.
 pub(super) struct Publisher {
-    pub(super) node_id: NodeId,
-    pub(super) options: Arc<Options>,
+    node_id: NodeId,
+    options: Arc<Options>,
+    tls: TlsListeners,
+    broker: Option<BrokerParts>,
+    handler_metadata: watch::Sender<PublishedImage>,
+}
+
+/// The parts of a broker that follow the metadata.
+pub(super) struct BrokerParts {
     pub(super) replicas: Arc<ReplicaManager>,
     pub(super) groups: Arc<GroupCoordinator>,
-    pub(super) handler_metadata: watch::Sender<PublishedImage>,
+    pub(super) transactions: Arc<TxnCoordinator>,
 }
 
 impl Publisher {
+    /// Applies the options in the current image and publishes it. Returns the later updates as well.
+    pub(super) async fn start(
+        node: &NodeParts,
+        broker: Option<BrokerParts>,
+    ) -> (Self, ImageUpdates) {
+        let publisher = Self {
+            node_id: node.id,
+            options: node.options.clone(),
+            tls: node.tls.clone(),
+            broker,
+            handler_metadata: node.applied.clone(),
+        };
+        let mut updates = node.quorum.image_updates();
+        let first = updates.skip_to(0).await.unwrap_or_default();
+        publisher.apply_options(&first.image).await;
+        publisher.handler_metadata.send_replace(first);
+        (publisher, updates)
+    }
+
     /// Publishes every update until the quorum or the task group stops. All parts must have started
     /// with the last image from `follower`.
     pub(super) fn run(self, mut follower: ImageUpdates, tasks: &Tasks) {
@@ -54,31 +83,46 @@ impl Publisher {
         });
     }
 
-    async fn publish(&self, published: PublishedImage, mut changes: Changes) {
+    async fn publish(&self, published: PublishedImage, changes: Changes) {
         if changes
             .configs
             .iter()
             .any(|resource| resource.kind == ResourceType::Broker)
         {
-            self.apply_options(&published.image);
+            self.apply_options(&published.image).await;
         }
-        let removals = changes.take_removed_topics();
-        if !removals.is_empty() {
-            self.remove_topics(removals).await;
-        }
-        let touches_partitions = !changes.partitions.is_empty() || !changes.configs.is_empty();
-        if touches_partitions
-            && let Some(changes) = self.apply_to_partitions(&published.image, changes).await
-        {
-            self.groups
-                .apply_metadata_change(&published.image, &changes);
+        if let Some(broker) = &self.broker {
+            self.publish_to_broker(broker, &published.image, changes)
+                .await;
         }
         self.handler_metadata.send_replace(published);
     }
 
+    async fn publish_to_broker(
+        &self,
+        broker: &BrokerParts,
+        image: &Arc<MetadataImage>,
+        mut changes: Changes,
+    ) {
+        let removals = changes.take_removed_topics();
+        if !removals.is_empty() {
+            self.remove_topics(broker, removals).await;
+        }
+        let touches_partitions = !changes.partitions.is_empty()
+            || !changes.configs.is_empty()
+            || !changes.brokers.is_empty()
+            || changes.features;
+        if touches_partitions
+            && let Some(changes) = broker.apply_to_partitions(image, changes).await
+        {
+            broker.groups.apply_metadata_change(image, &changes);
+            broker.transactions.apply_metadata_change(image, &changes);
+        }
+    }
+
     /// Publishes the previous image without the deleted topics. The offset of the image stays the
     /// same, so requests that wait for the deletion continue to wait until it is complete.
-    async fn remove_topics(&self, removals: Changes) {
+    async fn remove_topics(&self, broker: &BrokerParts, removals: Changes) {
         let before = self.handler_metadata.borrow().clone();
         let removed = removals.removed_topics.keys();
         let image = Arc::new(before.image.without_topics(removed));
@@ -86,32 +130,29 @@ impl Publisher {
             image: image.clone(),
             ..before
         });
-        self.groups
+        broker
+            .groups
             .remove_offsets_of_topics(&removals.removed_topics)
             .await;
-        self.apply_to_partitions(&image, removals).await;
+        broker.transactions.remove_topics(&removals.removed_topics);
+        broker.apply_to_partitions(&image, removals).await;
     }
 
-    /// Applies changes to the partitions and returns the changes; `None` if that panicked.
-    async fn apply_to_partitions(
-        &self,
-        image: &Arc<MetadataImage>,
-        changes: Changes,
-    ) -> Option<Changes> {
-        let (replicas, image) = (self.replicas.clone(), image.clone());
-        let work = tasks::spawn_blocking(move || {
-            replicas.apply_metadata_changes(&image, &changes);
-            changes
-        });
-        let done = work.await;
-        if done.is_err() {
-            error!("applying a metadata change crashed, which is a bug");
+    /// Applies the options that were set at run time for this node and for all brokers. Listeners
+    /// also read key stores and trust stores that have changed, even if the options are the same.
+    async fn apply_options(&self, image: &MetadataImage) {
+        self.replace_options(image);
+        if self.tls.is_empty() {
+            return;
         }
-        done.ok()
+        let (tls, options) = (self.tls.clone(), self.options.current());
+        let update = tasks::spawn_blocking(move || tls.update(&options.config));
+        if update.await.is_err() {
+            error!("reading keys and certificates crashed, which is a bug");
+        }
     }
 
-    /// Applies the options that were set at run time for this node and for all brokers.
-    pub(super) fn apply_options(&self, image: &MetadataImage) {
+    fn replace_options(&self, image: &MetadataImage) {
         let own = |resource: &Resource| {
             RawOptions(
                 image
@@ -141,6 +182,26 @@ impl Publisher {
             }
             Err(error) => warn!(%error, "ignoring all options that were set at run time"),
         }
+    }
+}
+
+impl BrokerParts {
+    /// Applies changes to the partitions and returns the changes; `None` if that panicked.
+    async fn apply_to_partitions(
+        &self,
+        image: &Arc<MetadataImage>,
+        changes: Changes,
+    ) -> Option<Changes> {
+        let (replicas, image) = (self.replicas.clone(), image.clone());
+        let work = tasks::spawn_blocking(move || {
+            replicas.apply_metadata_changes(&image, &changes);
+            changes
+        });
+        let done = work.await;
+        if done.is_err() {
+            error!("applying a metadata change crashed, which is a bug");
+        }
+        done.ok()
     }
 }
 

@@ -4,9 +4,10 @@ use tokio::task::JoinSet;
 use super::*;
 use crate::base::TopicId;
 use crate::coordinator::testkit::{
-    NODE_ID, TestGroupNode, new_topic_records, remove_topic_record, topic_id,
+    NODE_ID, OFFSETS_TOPIC_ID, TestGroupNode, new_topic_records, remove_topic_record, topic_id,
 };
-use crate::metadata::record::Record;
+use crate::metadata::record::{PartitionChangeRecord, Record};
+use crate::protocol::error::ErrorCode;
 
 /// A test node whose parts receive metadata images from a [`Publisher`].
 struct Node {
@@ -26,8 +27,12 @@ impl Node {
         let publisher = Publisher {
             node_id: NODE_ID,
             options: parts.options.clone(),
-            replicas: parts.replicas.clone(),
-            groups: parts.groups.clone(),
+            tls: TlsListeners::default(),
+            broker: Some(BrokerParts {
+                replicas: parts.replicas.clone(),
+                groups: parts.groups.clone(),
+                transactions: parts.new_txn_coordinator(),
+            }),
             handler_metadata: handlers,
         };
         Self {
@@ -43,7 +48,6 @@ impl Node {
         let published = PublishedImage {
             image,
             end_offset: self.offset,
-            epoch: 1,
         };
         self.publisher.publish(published, changes).await;
     }
@@ -55,7 +59,7 @@ impl Node {
         let place = partition.waiters().register(&waker);
         let seen = self.publisher.handler_metadata.subscribe();
         spawn_checked(async move {
-            while !partition.is_deleted() {
+            while !partition.is_removed() {
                 waker.notified().await;
             }
             drop(place);
@@ -107,6 +111,26 @@ async fn a_topic_recreated_in_one_update_is_deleted_before_the_new_one_appears()
     node.publish(&records).await;
     assert_eq!(seen.join_all().await, [None]);
     complete.join_all().await;
+}
+
+#[tokio::test]
+async fn a_node_whose_replica_was_reassigned_no_longer_coordinates_its_groups() {
+    let mut node = Node::start();
+    node.publish(&new_topic_records("t", topic_id(1), 1)).await;
+    node.parts.commit("t", 70).await.unwrap();
+    let other = NodeId(2);
+    let change = PartitionChangeRecord {
+        partition_id: 0,
+        topic_id: OFFSETS_TOPIC_ID,
+        replicas: Some(vec![other]),
+        isr: Some(vec![other]),
+        leader: other,
+        ..PartitionChangeRecord::default()
+    };
+    node.publish(&[change.into()]).await;
+    assert!(node.parts.replicas.partition(OFFSETS_TOPIC_ID, 0).is_none());
+    let refused = node.parts.commit("t", 71).await;
+    assert_eq!(refused, Err(ErrorCode::NotCoordinator));
 }
 
 #[tokio::test]

@@ -1,28 +1,55 @@
 //! Derives the settings of the quorum and of the controller from the options.
 
-use std::path::PathBuf;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::dirs::{self, OpenedDirectories};
 use super::option_rules::OptionRules;
-use crate::base::{DirectoryId, NodeId};
-use crate::config::BrokerConfig;
+use super::parts::NodeParts;
+use crate::base::NodeId;
+use crate::client::{HostAndPort, NodeConnector, TlsSource};
 use crate::config::options::Options;
+use crate::config::{BrokerConfig, SecurityProtocol};
 use crate::os::random;
+use crate::security::tls::outgoing::OutgoingTls;
 use crate::{controller, quorum};
 
-/// The settings of the quorum. If the options name no voters, this node is the only one.
+/// The settings of the quorum. `was_formatted` is true if `format` has prepared the directory, which
+/// then contains the first voters if there are any.
 pub(super) fn quorum_settings(
-    config: &BrokerConfig,
-    cluster_id: &str,
-    directory_id: DirectoryId,
-    dir: PathBuf,
+    options: &Arc<Options>,
+    opened: &OpenedDirectories,
+    was_formatted: bool,
 ) -> quorum::Settings {
+    let config = options.startup_config();
     let me = NodeId(config.node_id);
-    let voters: Vec<NodeId> = config.voters.iter().map(|voter| NodeId(voter.id)).collect();
+    let address = |host: &str, port| HostAndPort {
+        host: host.to_owned(),
+        port,
+    };
+    let mut voters: Vec<NodeId> = config.voters.iter().map(|voter| NodeId(voter.id)).collect();
+    let is_joining = was_formatted
+        && !config.controller_quorum_bootstrap_servers.is_empty()
+        && !opened.has_quorum_state;
+    if voters.is_empty() && !config.names_other_controllers() && !is_joining {
+        voters.push(me);
+    }
+    let time = |ms: i32| duration_from_ms(ms.max(1).into());
     quorum::Settings {
-        cluster_id: cluster_id.to_owned(),
-        voters: if voters.is_empty() { vec![me] } else { voters },
+        cluster_id: opened.cluster_id.clone(),
+        voters,
+        voter_addresses: config
+            .voters
+            .iter()
+            .map(|it| (NodeId(it.id), address(&it.host, it.port)))
+            .collect(),
+        bootstrap_servers: config
+            .bootstrap_controllers()
+            .map(|(host, port)| address(host, port))
+            .collect(),
+        is_voter: config.roles.controller,
+        connector: connector(options, controller_listener(config)),
         segment_bytes: u64::try_from(config.metadata_log_segment_bytes).unwrap_or(1 << 30),
         bytes_between_snapshots: u64::try_from(
             config.metadata_log_max_record_bytes_between_snapshots,
@@ -33,38 +60,62 @@ pub(super) fn quorum_settings(
             bytes: u64::try_from(config.metadata_max_retention_bytes).ok(),
             age_ms: Some(config.metadata_max_retention_ms).filter(|ms| *ms >= 0),
         },
-        election_timeout: duration_from_ms(config.controller_quorum_election_timeout_ms.into()),
-        ..quorum::Settings::single_voter(me, directory_id, dir)
+        timeouts: quorum::Timeouts {
+            fetch: time(config.controller_quorum_fetch_timeout_ms),
+            election: time(config.controller_quorum_election_timeout_ms),
+            election_backoff_max: time(config.controller_quorum_election_backoff_max_ms),
+            request: time(config.controller_quorum_request_timeout_ms),
+            retry_backoff: time(config.controller_quorum_retry_backoff_ms),
+        },
+        ..quorum::Settings::single_voter(me, opened.metadata_id, dirs::metadata_dir(config))
     }
 }
 
+/// The name of the listener through which nodes reach the controllers.
+pub(super) fn controller_listener(config: &BrokerConfig) -> &str {
+    config
+        .endpoints
+        .controller_names
+        .first()
+        .map_or("CONTROLLER", String::as_str)
+}
+
+/// Connects to the listener with this name on other nodes.
+pub(super) fn connector(options: &Arc<Options>, listener: &str) -> NodeConnector {
+    let protocol = options.startup_config().endpoints.protocol(listener);
+    let tls = protocol
+        .is_some_and(SecurityProtocol::uses_tls)
+        .then(|| -> TlsSource {
+            let tls = OutgoingTls::new(options.clone(), listener);
+            Arc::new(move || tls.client_config().map_err(io::Error::other))
+        });
+    NodeConnector::new(listener, tls)
+}
+
 /// The settings of the controller.
-pub(super) fn controller_settings(
-    config: &BrokerConfig,
-    cluster_id: &str,
-    options: &Arc<Options>,
-) -> controller::state::ControllerSettings {
-    let node_id = NodeId(config.node_id);
-    let others = config
-        .voters
-        .iter()
-        .map(|voter| NodeId(voter.id))
-        .filter(|id| *id != node_id);
+pub(super) fn controller_settings(node: &NodeParts) -> controller::state::ControllerSettings {
+    let config = node.options.startup_config();
+    let balance_interval_ms = config
+        .leader_imbalance_check_interval_seconds
+        .saturating_mul(1000);
     controller::state::ControllerSettings {
-        node_id,
-        cluster_id: cluster_id.to_owned(),
-        voters: others.collect(),
+        node_id: node.id,
+        incarnation_id: node.incarnation_id,
+        cluster_id: node.cluster_id.clone(),
+        voters: node.quorum.other_voters().to_vec(),
         session_timeout: duration_from_ms(config.broker_session_timeout_ms.into()),
         num_partitions: config.num_partitions,
         default_replication_factor: config.default_replication_factor.try_into().unwrap_or(1),
         min_insync_replicas: config.min_insync_replicas,
         unclean_leader_election: config.unclean_leader_election_enable,
-        balance_interval: None,
+        balance_interval: config
+            .auto_leader_rebalance_enable
+            .then(|| duration_from_ms(balance_interval_ms)),
         unclean_election_interval: duration_from_ms(config.unclean_leader_election_interval_ms),
-        // With a single voter, no idle records are needed to prove that the leader is alive.
+        // Heartbeats and fetch responses prove that the leader is alive, so no idle records are needed.
         max_idle_interval: None,
         config_rules: Box::new(OptionRules {
-            options: options.clone(),
+            options: node.options.clone(),
         }),
         random_uuid: Box::new(random::random_uuid),
         random_below: Box::new(random::random_below),

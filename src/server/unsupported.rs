@@ -1,23 +1,65 @@
 //! Warnings at the start about requested features that this release does not support, with the
-//! consequences. Options that would be dangerous to ignore are rejected elsewhere.
+//! consequences. Options that would be dangerous to ignore are rejected.
 
 use std::collections::BTreeSet;
 
 use tracing::warn;
 
-use crate::base::NodeId;
-use crate::config::BrokerConfig;
+use super::fault::Fault;
+use crate::config::{BrokerConfig, SecurityProtocol};
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::ResourceType;
 use crate::metadata::image::quotas::QuotaEntity;
+use crate::security::principal::Principal;
 
 /// The number of names that one warning lists.
 const MAX_NAMES: usize = 10;
 
+/// Rejects options that need SASL or access control.
+pub(super) fn check_options(config: &BrokerConfig) -> Result<(), Fault> {
+    let endpoints = &config.endpoints;
+    let own = endpoints.listeners.iter().chain(&endpoints.controllers);
+    let of_controllers = endpoints
+        .controller_names
+        .first()
+        .filter(|_| !config.roles.controller);
+    for listener in own.map(|it| &it.listener).chain(of_controllers) {
+        let protocol = endpoints.protocol(listener);
+        if !matches!(
+            protocol,
+            Some(SecurityProtocol::Plaintext | SecurityProtocol::Ssl)
+        ) {
+            return Err(Fault::Option(format!(
+                "listener {listener} asks for {}: this release serves PLAINTEXT and SSL only",
+                protocol.map_or("an unknown protocol", SecurityProtocol::name),
+            )));
+        }
+    }
+    check_authorizer(config)
+}
+
+/// Rejects an authorizer unless it would allow everything to every client, because this release
+/// enforces no access control. Every client of a PLAINTEXT listener is the user ANONYMOUS.
+fn check_authorizer(config: &BrokerConfig) -> Result<(), Fault> {
+    let is_set = !config.authorizer_class_name.trim().is_empty();
+    let is_super = config
+        .super_users()
+        .iter()
+        .any(|user| user.parse() == Ok(Principal::ANONYMOUS));
+    if is_set && !is_super && !config.allow_everyone_if_no_acl_found() {
+        return Err(Fault::Option(
+            "authorizer.class.name is set, and this release enforces no access control: set \
+             allow.everyone.if.no.acl.found=true to start without it, or leave the option out"
+                .into(),
+        ));
+    }
+    Ok(())
+}
+
 /// Logs a warning for each requested feature that is not supported.
 pub(super) fn warn_of_unsupported_features(config: &BrokerConfig, image: &MetadataImage) {
     let of_options = unsupported_options(config).into_iter();
-    let in_metadata = unsupported_metadata(image, NodeId(config.node_id));
+    let in_metadata = unsupported_metadata(image);
     for unsupported_feature in of_options.chain(in_metadata) {
         warn!("{unsupported_feature}");
     }
@@ -48,7 +90,7 @@ fn unsupported_options(config: &BrokerConfig) -> Vec<String> {
     notices
 }
 
-fn unsupported_metadata(image: &MetadataImage, node: NodeId) -> Vec<String> {
+fn unsupported_metadata(image: &MetadataImage) -> Vec<String> {
     let mut notices = Vec::new();
     let acls = image.acls.iter().count();
     if acls > 0 {
@@ -101,19 +143,6 @@ fn unsupported_metadata(image: &MetadataImage, node: NodeId) -> Vec<String> {
             join_names(tiered.into_iter())
         ));
     }
-    let others = image
-        .brokers
-        .sorted()
-        .into_iter()
-        .filter(|one| one.id != node);
-    let others: Vec<String> = others.map(|one| one.id.to_string()).collect();
-    if !others.is_empty() {
-        notices.push(format!(
-            "this release runs single nodes: partitions without a replica here are not available, \
-             and the cluster keeps the registrations of brokers {}",
-            join_names(others.into_iter())
-        ));
-    }
     notices
 }
 
@@ -143,8 +172,6 @@ mod tests {
         UserScramCredentialRecord,
     };
 
-    const NODE: NodeId = NodeId(1);
-
     fn image(records: impl IntoIterator<Item = Record>) -> MetadataImage {
         let mut image = MetadataImage::default();
         for record in records {
@@ -169,7 +196,7 @@ mod tests {
     fn a_plain_cluster_needs_no_warning() {
         let (config, _) = BrokerConfig::from_properties(&[]).unwrap();
         assert!(unsupported_options(&config).is_empty());
-        assert!(unsupported_metadata(&MetadataImage::default(), NODE).is_empty());
+        assert!(unsupported_metadata(&MetadataImage::default()).is_empty());
     }
 
     #[test]
@@ -179,7 +206,7 @@ mod tests {
             quota("user", None, 2.5),
         ]);
         assert_eq!(
-            unsupported_metadata(&image, NODE),
+            unsupported_metadata(&image),
             [
                 "client quotas are not enforced: these clients are not throttled: client-id reports \
                  (producer_byte_rate=1000), every other user (producer_byte_rate=2.5)"
@@ -190,7 +217,7 @@ mod tests {
     #[test]
     fn a_long_list_is_cut_short() {
         let name = |n| quota("client-id", Some(&format!("client-{n:02}")), 1.0);
-        let notices = unsupported_metadata(&image((0..12).map(name)), NODE);
+        let notices = unsupported_metadata(&image((0..12).map(name)));
         assert_eq!(notices.len(), 1);
         assert!(
             notices[0].ends_with("client-09 (producer_byte_rate=1) and 2 more"),
@@ -217,7 +244,7 @@ mod tests {
             name: "remote.storage.enable".to_owned(),
             value: Some("true".to_owned()),
         });
-        let notices = unsupported_metadata(&image([scram(1), scram(2), token, tiered]), NODE);
+        let notices = unsupported_metadata(&image([scram(1), scram(2), token, tiered]));
         assert_eq!(notices.len(), 3, "{notices:?}");
         assert!(notices[0].ends_with("log in as alice"), "{notices:?}");
         assert!(notices[1].contains("the 1 of this cluster"), "{notices:?}");

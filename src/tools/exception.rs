@@ -156,10 +156,16 @@ impl From<ClientError> for Exception {
                 ErrorCode::UnsupportedVersion.code(),
                 Some(&format!("The node does not support {}", api_name(api_key))),
             ),
+            // The cause was logged when the connection failed.
+            ClientError::TlsFailed { .. } => Self::new(
+                "org.apache.kafka.common.errors.SslAuthenticationException",
+                "SSL handshake failed",
+            ),
             ClientError::NotConnected { .. }
             | ClientError::Disconnected { .. }
             | ClientError::TimedOut { .. }
             | ClientError::Malformed { .. }
+            | ClientError::NoController
             | ClientError::UnknownBroker { .. } => {
                 Self::from_code(ErrorCode::RequestTimedOut.code(), Some(&error.to_string()))
             }

@@ -51,7 +51,9 @@ pub(crate) const TOOLS: &[Tool] = &[
 pub(crate) fn list() -> String {
     let names = TOOLS.iter().map(|tool| tool.name);
     // This tool works on the directories of a node and not with a cluster, so it is not among them.
-    let names: Vec<&str> = names.chain(["storage"]).collect();
+    let names: Vec<&str> = names
+        .chain(["storage", "format (short for storage format)"])
+        .collect();
     format!(
         "Kafka's tools, with the options and the output of its scripts:\n  {}",
         names.join(", ")

@@ -2,13 +2,17 @@
 
 use std::collections::HashMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::exception::Exception;
 use super::options::{OptionSpec, Options};
 use crate::client::{Cluster, ClusterOptions};
+use crate::config::listeners::SecurityProtocol;
+use crate::config::tls::TlsOptions;
 use crate::config::{encoding, properties};
 use crate::os::disk::Disk;
+use crate::security::tls;
 
 pub(super) const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::with_value(
     "bootstrap-server",
@@ -120,7 +124,7 @@ impl ClientProperties {
         Ok(())
     }
 
-    /// Connects to the cluster. The protocol must be PLAINTEXT.
+    /// Connects to the cluster. The protocol must be PLAINTEXT or SSL.
     pub(super) async fn connect(
         &self,
         bootstrap_servers: &str,
@@ -128,14 +132,19 @@ impl ClientProperties {
     ) -> Result<Cluster, Exception> {
         self.check_numbers()?;
         let protocol = self.get("security.protocol").unwrap_or("PLAINTEXT");
-        if !protocol.eq_ignore_ascii_case("PLAINTEXT") {
-            return Err(Exception::new(
-                "org.apache.kafka.common.config.ConfigException",
-                format!("security.protocol={protocol} is not supported by this tool"),
-            ));
-        }
+        let tls = match SecurityProtocol::from_name(protocol) {
+            Some(SecurityProtocol::Plaintext) => None,
+            Some(SecurityProtocol::Ssl) => Some(self.tls_config()?),
+            Some(SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl) | None => {
+                return Err(Exception::new(
+                    "org.apache.kafka.common.config.ConfigException",
+                    format!("security.protocol={protocol} is not supported by this tool"),
+                ));
+            }
+        };
         let options = ClusterOptions {
             bootstrap_servers: bootstrap_servers.to_owned(),
+            tls,
             client_id: self.get("client.id").unwrap_or(client_id).to_owned(),
             request_timeout: Duration::from_millis(
                 self.number("request.timeout.ms", REQUEST_TIMEOUT_MS),
@@ -145,6 +154,16 @@ impl ClientProperties {
             ),
         };
         Ok(Cluster::connect(options).await?)
+    }
+
+    /// Reads the options `ssl.*`, and the key store and trust store that they name.
+    fn tls_config(&self) -> Result<Arc<rustls::ClientConfig>, Exception> {
+        let failed = |why: &dyn std::fmt::Display| {
+            Exception::new("org.apache.kafka.common.KafkaException", why.to_string())
+        };
+        let given = self.0.clone().into_iter().collect();
+        let options = TlsOptions::of_client(&given).map_err(|why| failed(&why))?;
+        tls::client_config(&options).map_err(|why| failed(&why))
     }
 }
 

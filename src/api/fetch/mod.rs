@@ -3,7 +3,8 @@
 //! - A fetch waits until `min_bytes` are available or `max_wait_ms` has passed. The first partition
 //!   with records returns at least one whole batch. Records are sent as slices of log files, which
 //!   end at the offset up to which the client may read.
-//! - Partitions are in the order of the request or of the fetch session; unknown ones come last.
+//! - The fetch offsets of a follower acknowledge the records below them, before its request waits.
+//! - Partitions are in the order of the request or of the fetch session; refused ones come last.
 //! - v5 log start offset · v7 sessions (KIP-227) · v9 leader epochs (KIP-320) · v11 racks (KIP-392)
 //!   · v12 diverging epochs (KIP-595) · v13 topic ids (KIP-516) · v15 replica state (KIP-903) · v16
 //!   the new leader (KIP-951) · v17 directory ids (KIP-853) · v18 a follower's high watermark
@@ -12,7 +13,6 @@
 mod partitions;
 mod read;
 mod response;
-pub(crate) mod session;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,14 +21,15 @@ use kafka_protocol::messages::{FetchRequest, FetchResponse};
 use tokio::sync::Notify;
 
 use super::context::RequestContext;
+use super::fetch_session::{FetchContext, SessionUse};
 use super::serve::{Refuse, Reply};
+use crate::base::NodeId;
 use crate::os::clock;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::fetch::FetchResponseFrame;
 use crate::replica::partition::FetchIsolation;
 use partitions::{FetchLimits, ResolvedPartition};
 use read::PartitionResult;
-use session::{FetchContext, SessionUse};
 
 pub(super) fn carries_topic_ids(version: i16) -> bool {
     version >= 13
@@ -51,7 +52,7 @@ fn knows_storage_error(version: i16) -> bool {
 }
 
 const CONSUMER_REPLICA_ID: i32 = -1;
-/// The replica id of a consumer that reads up to the log end offset (ReplicaVerificationTool).
+/// The replica id of a consumer that may read from any replica (ReplicaVerificationTool).
 const DEBUGGING_REPLICA_ID: i32 = -2;
 
 impl Refuse for FetchRequest {
@@ -80,8 +81,8 @@ fn error_response(code: ErrorCode) -> FetchResponseFrame {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FetchClient {
     Consumer(FetchIsolation),
-    DebuggingConsumer,
-    Replica(i32),
+    DebuggingConsumer(FetchIsolation),
+    Follower { id: NodeId, broker_epoch: i64 },
 }
 
 impl FetchClient {
@@ -98,22 +99,25 @@ impl FetchClient {
             _ => return Err(ErrorCode::UnknownServerError.into()),
         };
         Ok(match id {
-            DEBUGGING_REPLICA_ID => Self::DebuggingConsumer,
+            DEBUGGING_REPLICA_ID => Self::DebuggingConsumer(isolation),
             id if id <= CONSUMER_REPLICA_ID => Self::Consumer(isolation),
-            id => Self::Replica(id),
+            id => Self::Follower {
+                id: NodeId(id),
+                broker_epoch: request.replica_state.replica_epoch,
+            },
         })
     }
 
     /// The offset up to which this client may read.
     pub(super) fn isolation(self) -> FetchIsolation {
         match self {
-            Self::Consumer(isolation) => isolation,
-            Self::DebuggingConsumer | Self::Replica(_) => FetchIsolation::LogEnd,
+            Self::Consumer(isolation) | Self::DebuggingConsumer(isolation) => isolation,
+            Self::Follower { .. } => FetchIsolation::LogEnd,
         }
     }
 
-    fn is_follower(self) -> bool {
-        matches!(self, Self::Replica(_))
+    pub(super) fn is_follower(self) -> bool {
+        matches!(self, Self::Follower { .. })
     }
 }
 
@@ -135,7 +139,8 @@ pub(super) async fn fetch(
     let by_id = carries_topic_ids(ctx.version);
     let requested = partitions::requested_partitions(&ctx, &request);
     let sessions = &ctx.broker.fetch_sessions;
-    let opened = sessions.new_context(&request, by_id, requested, ctx.image(), clock::now());
+    let now = clock::now();
+    let opened = sessions.new_context(&request, by_id, requested, ctx.image(), now);
     let FetchContext {
         partitions,
         session_use,
@@ -144,22 +149,22 @@ pub(super) async fn fetch(
         Err(code) => return Ok(error_response(code).into()),
     };
     let client = FetchClient::from_request(&request, ctx.version)?;
-    let options = ctx.broker.options.current();
+    let options = ctx.node.options.current();
     let limits = FetchLimits::from_request(&request, options.config.fetch_max_bytes);
     let fetch = PendingFetch {
-        partitions: partitions::resolve_partitions(&ctx, partitions),
+        partitions: partitions::resolve_partitions(&ctx, client, partitions),
         ctx,
         client,
         limits,
         max_wait_ms: request.max_wait_ms,
         session_use,
     };
-    let outcomes = read::read_partitions(&fetch.partitions, client, limits).await;
+    let outcomes = read::read_partitions(&fetch.partitions, client, limits, Some(now)).await;
     if fetch.can_respond(&outcomes) {
         return Ok(Reply::Now(fetch.into_response(outcomes)));
     }
     let in_order = fetch.session_use.is_existing();
-    let waiting = Box::pin(fetch.wait_for_records());
+    let waiting = Box::pin(fetch.wait_for_records(sum_of_log_starts(&outcomes)));
     Ok(if in_order {
         Reply::PendingInOrder(waiting)
     } else {
@@ -169,25 +174,32 @@ pub(super) async fn fetch(
 
 impl PendingFetch {
     /// Reads again whenever a partition changes, until there are enough bytes or the time is over.
-    async fn wait_for_records(self) -> FetchResponseFrame {
+    /// A follower also gets a new log start offset at once, because DeleteRecords waits for it.
+    async fn wait_for_records(self, log_starts: i64) -> FetchResponseFrame {
         let deadline = self.deadline();
         let waker = Arc::new(Notify::new());
         let partitions = self.partitions.iter();
         let replicas = partitions.filter_map(|partition| partition.replica.as_ref().ok());
-        let waiting = replicas.map(|replica| replica.waiters().register(&waker));
+        let waiting = replicas.map(|replica| match self.client.is_follower() {
+            true => replica.log_end_waiters().register(&waker),
+            false => replica.waiters().register(&waker),
+        });
         let _registrations: Vec<_> = waiting.collect();
         let mut late = false;
         loop {
             // The waker is registered before this read, so that no append in between is missed.
-            let outcomes = read::read_partitions(&self.partitions, self.client, self.limits).await;
-            if late || self.can_respond(&outcomes) {
+            let outcomes =
+                read::read_partitions(&self.partitions, self.client, self.limits, None).await;
+            let has_new_start =
+                self.client.is_follower() && sum_of_log_starts(&outcomes) != log_starts;
+            if late || has_new_start || self.can_respond(&outcomes) {
                 return self.into_response(outcomes);
             }
             tokio::select! {
                 biased;
                 () = waker.notified() => {}
                 () = clock::sleep_until(deadline) => late = true,
-                () = self.ctx.broker.shutdown.stopped() => late = true,
+                () = self.ctx.node.shutdown.stopped() => late = true,
             }
         }
     }
@@ -201,7 +213,7 @@ impl PendingFetch {
     fn can_respond(&self, results: &[PartitionResult]) -> bool {
         self.max_wait_ms <= 0
             || has_min_bytes(results, self.limits.min_bytes)
-            || self.partitions.iter().all(ResolvedPartition::is_unknown)
+            || self.partitions.iter().all(ResolvedPartition::is_refused)
             || results.iter().any(|outcome| outcome.must_respond)
     }
 
@@ -210,6 +222,12 @@ impl PendingFetch {
         let is_follower = self.client.is_follower();
         response::build_response(ctx, self.partitions, results, session_use, is_follower)
     }
+}
+
+/// A number that changes with any log start offset, since those of a leader only rise.
+fn sum_of_log_starts(results: &[PartitionResult]) -> i64 {
+    let starts = results.iter().map(|outcome| outcome.data.log_start_offset);
+    starts.fold(0, i64::wrapping_add)
 }
 
 /// Whether at least `min_bytes` of records were read or are available.

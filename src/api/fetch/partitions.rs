@@ -4,14 +4,17 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use kafka_protocol::messages::FetchRequest;
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 
-use super::carries_topic_ids;
+use super::{FetchClient, carries_topic_ids};
 use crate::api::context::RequestContext;
+use crate::api::fetch_session::requested::{
+    FetchPosition, PartitionKey, RequestedPartition, TopicKey,
+};
 use crate::base::TopicId;
-use crate::metadata::image::MetadataImage;
 use crate::protocol::error::ErrorCode;
 use crate::replica::partition::Partition;
+use crate::security::acl::{Operation, Resource};
 
 /// The limits for the number of record bytes in one response.
 #[derive(Clone, Copy, Debug)]
@@ -28,48 +31,6 @@ impl FetchLimits {
         Self {
             min_bytes: request.min_bytes.min(max_bytes),
             max_bytes,
-        }
-    }
-}
-
-/// The name or id by which a fetch request refers to a topic.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) enum TopicKey {
-    Name(Arc<str>),
-    Id(TopicId),
-}
-
-/// The topic and index by which a fetch request refers to a partition.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct PartitionKey {
-    pub(super) topic: TopicKey,
-    pub(super) index: i32,
-}
-
-/// Where to start reading a partition, and how much, as given by the fetch request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct FetchPosition {
-    pub(super) fetch_offset: i64,
-    pub(super) current_leader_epoch: i32,
-    pub(super) last_fetched_epoch: i32,
-    pub(super) max_bytes: i32,
-}
-
-/// One partition of a fetch request, without references to the request's buffer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct RequestedPartition {
-    pub(super) key: PartitionKey,
-    /// The topic's name, even after its deletion; `None` while the topic id is unknown.
-    pub(super) topic_name: Option<Arc<str>>,
-    pub(super) position: FetchPosition,
-}
-
-impl RequestedPartition {
-    /// Looks up the topic's name if only the topic id is known.
-    pub(super) fn resolve_topic_name(&mut self, image: &MetadataImage) {
-        if let (None, TopicKey::Id(id)) = (&self.topic_name, &self.key.topic) {
-            let topic = image.topics.topic_by_id(*id);
-            self.topic_name = topic.map(|topic| topic.name.clone());
         }
     }
 }
@@ -111,6 +72,7 @@ pub(super) fn requested_partitions(
 fn fetch_position(partition: &FetchPartition) -> FetchPosition {
     FetchPosition {
         fetch_offset: partition.fetch_offset,
+        log_start_offset: partition.log_start_offset,
         current_leader_epoch: partition.current_leader_epoch,
         last_fetched_epoch: partition.last_fetched_epoch,
         max_bytes: partition.partition_max_bytes,
@@ -130,26 +92,6 @@ fn topic_key_and_name(ctx: &RequestContext, topic: &FetchTopic) -> (TopicKey, Op
     (TopicKey::Name(name.clone()), Some(name))
 }
 
-/// Returns the partitions that a request removes from its fetch session.
-pub(super) fn forgotten_partitions(
-    request: &FetchRequest,
-    uses_topic_ids: bool,
-) -> impl Iterator<Item = PartitionKey> {
-    let keys = move |topic: &ForgottenTopic| {
-        let key = if uses_topic_ids {
-            TopicKey::Id(TopicId(topic.topic_id.into()))
-        } else {
-            TopicKey::Name(topic.topic.as_str().into())
-        };
-        let indexes = topic.partitions.clone().into_iter();
-        indexes.map(move |index| PartitionKey {
-            topic: key.clone(),
-            index,
-        })
-    };
-    request.forgotten_topics_data.iter().flat_map(keys)
-}
-
 /// A requested partition together with its replica on this node.
 #[derive(Clone)]
 pub(super) struct ResolvedPartition {
@@ -159,37 +101,48 @@ pub(super) struct ResolvedPartition {
 }
 
 impl ResolvedPartition {
-    /// Whether the cluster has no such partition. Its error does not end the wait for records of
-    /// other partitions (KafkaApis.handleFetchRequest).
-    pub(super) fn is_unknown(&self) -> bool {
+    /// Whether the client may not read the partition, or the cluster has no such partition. Its
+    /// error does not end the wait for records of other partitions (KafkaApis.handleFetchRequest).
+    pub(super) fn is_refused(&self) -> bool {
         matches!(
             self.replica,
-            Err(ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition)
+            Err(ErrorCode::UnknownTopicId
+                | ErrorCode::UnknownTopicOrPartition
+                | ErrorCode::TopicAuthorizationFailed)
         )
     }
 }
 
-/// Finds the replicas of the requested partitions, and moves unknown partitions to the end.
+/// Finds the replicas of the requested partitions, and moves refused partitions to the end.
 pub(super) fn resolve_partitions(
     ctx: &RequestContext,
+    client: FetchClient,
     requested: Vec<RequestedPartition>,
 ) -> Vec<ResolvedPartition> {
     let resolved = requested.into_iter().map(|requested| ResolvedPartition {
-        replica: find_replica(ctx, &requested),
+        replica: find_replica(ctx, client, &requested),
         requested,
     });
     let mut partitions: Vec<ResolvedPartition> = resolved.collect();
-    partitions.sort_by_key(ResolvedPartition::is_unknown);
+    partitions.sort_by_key(ResolvedPartition::is_refused);
     partitions
 }
 
 fn find_replica(
     ctx: &RequestContext,
+    client: FetchClient,
     requested: &RequestedPartition,
 ) -> Result<Arc<Partition>, ErrorCode> {
+    let is_follower = client.is_follower();
+    if is_follower && !ctx.may(Operation::ClusterAction, Resource::Cluster) {
+        return Err(ErrorCode::TopicAuthorizationFailed);
+    }
     let Some(name) = &requested.topic_name else {
         return Err(ErrorCode::UnknownTopicId);
     };
+    if !is_follower {
+        ctx.authorize(Operation::Read, Resource::Topic(name))?;
+    }
     let index = requested.key.index;
     let topic = ctx.image().topics.topic_by_name(name);
     let topic = topic
@@ -199,5 +152,5 @@ fn find_replica(
         // The name belongs to a newer topic: the session's topic was deleted and created again.
         return Err(ErrorCode::InconsistentTopicId);
     }
-    ctx.broker.replicas.partition_or_error(topic.id, index)
+    Ok(ctx.broker.replicas.hosted_partition(topic.id, index)?)
 }

@@ -1,14 +1,18 @@
 //! Reads the requested partitions; each returns a slice of its log or an error.
 
+use std::time::Instant;
+
 use bytes::Bytes;
 use kafka_protocol::messages::fetch_response::{AbortedTransaction, EpochEndOffset, PartitionData};
 
 use super::FetchClient;
-use super::partitions::{FetchLimits, FetchPosition, RequestedPartition, ResolvedPartition};
+use super::partitions::{FetchLimits, ResolvedPartition};
+use crate::api::fetch_session::requested::{FetchPosition, RequestedPartition};
 use crate::base::LeaderEpoch;
 use crate::log::read::{LogSlice, LookupResult, ReadRange, ReadableBytes};
 use crate::protocol::chunk::FileSlice;
 use crate::protocol::error::ErrorCode;
+use crate::replica::follower_progress::FollowerFetch;
 use crate::replica::partition::{FetchIsolation, LogOffsetSnapshot, Partition};
 
 /// The result of reading one partition.
@@ -68,11 +72,13 @@ impl PartitionResult {
     }
 }
 
-/// Reads all partitions in order, within the limits of the request.
+/// Reads all partitions in order, within the limits of the request. The first read of a request
+/// has the time when it was `received`, and records the positions of a follower.
 pub(super) async fn read_partitions(
     partitions: &[ResolvedPartition],
     client: FetchClient,
     limits: FetchLimits,
+    received: Option<Instant>,
 ) -> Vec<PartitionResult> {
     let mut left = limits.max_bytes;
     let mut min_one = true;
@@ -81,10 +87,10 @@ pub(super) async fn read_partitions(
         let requested = &partition.requested;
         let index = requested.key.index;
         let outcome = match &partition.replica {
-            Ok(replica) => read_partition(requested, replica, client, left, min_one)
+            Ok(replica) => read_partition(requested, replica, client, left, min_one, received)
                 .await
                 .unwrap_or_else(|code| PartitionResult::error(index, code)),
-            Err(code) if partition.is_unknown() => unknown_partition(index, *code),
+            Err(code) if partition.is_refused() => refused_partition(index, *code),
             Err(code) => PartitionResult::error(index, *code),
         };
         let len = outcome.record_bytes();
@@ -96,8 +102,8 @@ pub(super) async fn read_partitions(
     outcomes
 }
 
-/// The result for an unknown partition, which does not end the wait for records of others.
-fn unknown_partition(index: i32, code: ErrorCode) -> PartitionResult {
+/// The result for a refused partition, which does not end the wait for records of others.
+fn refused_partition(index: i32, code: ErrorCode) -> PartitionResult {
     let mut outcome = PartitionResult::error(index, code);
     outcome.must_respond = false;
     outcome.data.aborted_transactions = Some(Vec::new());
@@ -110,17 +116,31 @@ async fn read_partition(
     reader: FetchClient,
     bytes_left: i32,
     must_return_a_batch: bool,
+    received: Option<Instant>,
 ) -> Result<PartitionResult, ErrorCode> {
     let position = &requested.position;
-    if partition.is_deleted() {
-        // The partition was deleted while the fetch waited for records.
-        return Err(ErrorCode::UnknownTopicOrPartition);
-    }
-    check_access(partition, reader, position.current_leader_epoch)?;
+    let epoch = check_access(partition, reader, position.current_leader_epoch)?;
     let max_bytes = usize::try_from(position.max_bytes.min(bytes_left));
+    let diverging = diverging_epoch(position, partition)?;
+    if let (FetchClient::Follower { id, broker_epoch }, Some(received), None) =
+        (reader, received, &diverging)
+    {
+        let log = partition.reader();
+        if !(log.log_start_offset()..=log.log_end_offset()).contains(&position.fetch_offset) {
+            return Err(ErrorCode::OffsetOutOfRange);
+        }
+        let fetch = FollowerFetch {
+            follower: id,
+            broker_epoch,
+            log_start_offset: position.log_start_offset,
+            log_end_offset: position.fetch_offset,
+            received,
+        };
+        partition.record_follower_fetch(&fetch, epoch)?;
+    }
     let offsets = partition.offsets();
     let mut outcome = PartitionResult::success(requested.key.index, &offsets);
-    if let Some(diverging) = diverging_epoch(position, partition, &offsets)? {
+    if let Some(diverging) = diverging {
         outcome.data.diverging_epoch = diverging;
         outcome.must_respond = true;
         return Ok(outcome);
@@ -164,39 +184,42 @@ async fn read_partition(
     }
 }
 
-fn check_access(partition: &Partition, reader: FetchClient, epoch: i32) -> Result<(), ErrorCode> {
-    match reader {
-        FetchClient::DebuggingConsumer => partition.check_leader_epoch(epoch).map(|_| ()),
-        FetchClient::Consumer(_) => partition.check_leader(epoch).map(|_| ()),
-        FetchClient::Replica(id) => {
-            let role = partition.check_leader(epoch)?;
-            let follows = role.replicas.all.iter().any(|replica| replica.0 == id);
-            if follows && id != role.leader.0 {
-                return Ok(());
-            }
-            // A new follower may know its role before this leader does. It retries after this error
-            // (Partition.followerReplicaOrThrow).
-            Err(match epoch {
-                0.. => ErrorCode::UnknownLeaderEpoch,
-                _ => ErrorCode::NotLeaderOrFollower,
-            })
-        }
+/// Returns the current leader epoch if the client may read from this replica.
+fn check_access(
+    partition: &Partition,
+    reader: FetchClient,
+    epoch: i32,
+) -> Result<LeaderEpoch, ErrorCode> {
+    let role = match reader {
+        FetchClient::DebuggingConsumer(_) => partition.check_leader_epoch(epoch)?,
+        FetchClient::Consumer(_) | FetchClient::Follower { .. } => partition.check_leader(epoch)?,
+    };
+    if let FetchClient::Follower { id, .. } = reader
+        && (id == role.leader || !role.replicas.contains(&id))
+    {
+        // A new follower may know its role before this leader does. It retries after this error
+        // (Partition.followerReplicaOrThrow).
+        return Err(match epoch {
+            0.. => ErrorCode::UnknownLeaderEpoch,
+            _ => ErrorCode::NotLeaderOrFollower,
+        });
     }
+    Ok(role.leader_epoch)
 }
 
 /// Returns the last leader epoch that the client's log shares with this one, if they diverge.
 fn diverging_epoch(
     position: &FetchPosition,
     partition: &Partition,
-    offsets: &LogOffsetSnapshot,
 ) -> Result<Option<EpochEndOffset>, ErrorCode> {
     let epoch = position.last_fetched_epoch;
     if epoch < 0 {
         return Ok(None);
     }
-    let end = partition.reader().end_offset_of_epoch(LeaderEpoch(epoch));
+    let log = partition.reader();
+    let end = log.end_offset_of_epoch(LeaderEpoch(epoch));
     let (end_epoch, end_offset) = (end.epoch.0, end.end_offset);
-    if end_offset < 0 || end_epoch < 0 || position.fetch_offset < offsets.log_start_offset {
+    if end_offset < 0 || end_epoch < 0 || position.fetch_offset < log.log_start_offset() {
         return Err(ErrorCode::OffsetOutOfRange);
     }
     let diverges = end_epoch < epoch || end_offset < position.fetch_offset;

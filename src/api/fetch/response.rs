@@ -6,15 +6,17 @@ use std::sync::Arc;
 use kafka_protocol::messages::fetch_response::{
     FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
 };
-use kafka_protocol::messages::{BrokerId, FetchResponse, TopicName};
+use kafka_protocol::messages::{BrokerId, FetchResponse};
 use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 
-use super::partitions::{ResolvedPartition, TopicKey};
+use super::partitions::ResolvedPartition;
 use super::read::PartitionResult;
-use super::session::{FetchSession, NO_SESSION, SessionUse};
 use super::{carries_current_leader, carries_log_start_offset, knows_storage_error};
 use crate::api::context::RequestContext;
+use crate::api::fetch_session::requested::TopicKey;
+use crate::api::fetch_session::{FetchSession, NO_SESSION, SessionUse};
+use crate::api::text::topic_name;
 use crate::base::NodeId;
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
@@ -116,9 +118,7 @@ fn group_by_topic(read: Vec<(ResolvedPartition, PartitionResult)>) -> FetchRespo
 fn empty_topic_response(topic: &TopicKey) -> FetchableTopicResponse {
     let named = FetchableTopicResponse::default();
     match topic {
-        TopicKey::Name(name) => {
-            named.with_topic(TopicName(StrBytes::from_string(name.to_string())))
-        }
+        TopicKey::Name(name) => named.with_topic(topic_name(name)),
         TopicKey::Id(id) => named.with_topic_id(id.0.into()),
     }
 }
@@ -135,11 +135,15 @@ fn add_current_leader(
     }
     let requested = &partition.requested;
     let topic = requested.topic_name.as_deref()?;
-    let partition = ctx.image().partition(topic, requested.key.index)?;
+    let topic = ctx.image().topics.topic_id(topic)?;
+    let (leader, epoch) = ctx
+        .broker
+        .replicas
+        .current_leader(topic, requested.key.index)?;
     data.current_leader = LeaderIdAndEpoch::default()
-        .with_leader_id(BrokerId(partition.leader.0))
-        .with_leader_epoch(partition.leader_epoch.0);
-    Some(partition.leader)
+        .with_leader_id(BrokerId(leader.0))
+        .with_leader_epoch(epoch.0);
+    Some(leader)
 }
 
 fn leader_endpoints(ctx: &RequestContext, leaders: &[NodeId]) -> Vec<NodeEndpoint> {

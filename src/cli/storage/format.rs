@@ -7,7 +7,7 @@ use super::arguments::Call;
 use super::{RELEASE_VERSION, directories, print_line};
 use crate::base::{DirectoryId, Uuid};
 use crate::config::BrokerConfig;
-use crate::log::dirs::layout::MetaProperties;
+use crate::log::layout::MetaProperties;
 use crate::metadata::bootstrap::feature_records;
 use crate::metadata::image::features::{KRAFT_VERSION, METADATA_VERSION};
 use crate::metadata::releases::FEATURES;

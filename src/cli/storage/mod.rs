@@ -12,7 +12,7 @@ use std::process::ExitCode;
 
 use super::settings;
 use crate::config::BrokerConfig;
-use crate::log::dirs::layout::MetaProperties;
+use crate::log::layout::MetaProperties;
 use crate::metadata::image::features::METADATA_VERSION;
 use crate::metadata::releases::FEATURES;
 use crate::metadata::version::MetadataVersion;

@@ -20,9 +20,11 @@ macro_rules! log_keys {
     "unclean.leader.election.interval.ms"
         unclean_leader_election_interval_ms: i64 = "300000", AtLeast(1), ReadOnly, Internal;
     /// Whether the preferred replica automatically becomes leader again.
-    "auto.leader.rebalance.enable": bool = "true", Any, ReadOnly, Single;
+    "auto.leader.rebalance.enable"
+        auto_leader_rebalance_enable: bool = "true", Any, ReadOnly;
     /// The interval at which partitions are checked for a leader that is not the preferred replica.
-    "leader.imbalance.check.interval.seconds": i64 = "300", AtLeast(1), ReadOnly, Single;
+    "leader.imbalance.check.interval.seconds"
+        leader_imbalance_check_interval_seconds: i64 = "300", AtLeast(1), ReadOnly;
     /// A Java class that accepts or rejects new topics. The node does not start if it is set.
     "create.topic.policy.class.name": Option<Class> = Null, Any, ReadOnly, Java;
     /// A Java class that accepts or rejects changed options. The node does not start if it is set.
@@ -131,35 +133,36 @@ macro_rules! log_keys {
 
     // Replication
     /// The number of connections with which a follower copies from one leader.
-    "num.replica.fetchers": i32 = "1", Any, ClusterWide, Single;
+    "num.replica.fetchers" num_replica_fetchers: i32 = "1", Any, ClusterWide;
     /// The number of bytes of one partition that a follower requests.
-    "replica.fetch.max.bytes": i32 = "1048576", AtLeast(0), ReadOnly, Single;
+    "replica.fetch.max.bytes" replica_fetch_max_bytes: i32 = "1048576", AtLeast(0), ReadOnly;
     /// The number of bytes of all partitions that a follower requests.
-    "replica.fetch.response.max.bytes": i32 = "10485760", AtLeast(0), ReadOnly, Single;
+    "replica.fetch.response.max.bytes"
+        replica_fetch_response_max_bytes: i32 = "10485760", AtLeast(0), ReadOnly;
     /// The number of bytes for which the fetch of a follower waits.
-    "replica.fetch.min.bytes": i32 = "1", Any, ReadOnly, Single;
+    "replica.fetch.min.bytes" replica_fetch_min_bytes: i32 = "1", Any, ReadOnly;
     /// The longest time for which the fetch of a follower waits.
-    "replica.fetch.wait.max.ms" replica_fetch_wait_max_ms: i32 = "500", Any, ReadOnly, Single;
-    /// The time that a follower waits after a failed fetch.
-    "replica.fetch.backoff.ms": i32 = "1000", AtLeast(0), ReadOnly, Single;
+    "replica.fetch.wait.max.ms" replica_fetch_wait_max_ms: i32 = "500", Any, ReadOnly;
+    /// The longest time that a follower waits after a failed fetch. The first wait is 1 ms.
+    "replica.fetch.backoff.ms" replica_fetch_backoff_ms: i32 = "1000", AtLeast(0), ReadOnly;
     /// A follower that has not caught up for this long is no longer in sync.
-    "replica.lag.time.max.ms" replica_lag_time_max_ms: i64 = "30000", Any, ReadOnly, Single;
+    "replica.lag.time.max.ms" replica_lag_time_max_ms: i64 = "30000", Any, ReadOnly;
     /// The interval at which the high watermarks of partitions are saved.
     "replica.high.watermark.checkpoint.interval.ms"
         replica_high_watermark_checkpoint_interval_ms: i64 = "5000", Any, ReadOnly;
     /// The time that the fetch of a follower may take.
-    "replica.socket.timeout.ms" replica_socket_timeout_ms: i32 = "30000", Any, ReadOnly, Single;
+    "replica.socket.timeout.ms" replica_socket_timeout_ms: i32 = "30000", Any, ReadOnly;
     /// The size of the receive buffer of a follower's connection.
-    "replica.socket.receive.buffer.bytes": i32 = "65536", Any, ReadOnly, Single;
+    "replica.socket.receive.buffer.bytes": i32 = "65536", Any, ReadOnly, Inert;
     /// The class that chooses the replica from which a consumer reads.
-    "replica.selector.class": Option<String> = Null, Any, ReadOnly, Single;
+    "replica.selector.class": Option<String> = Null, Any, ReadOnly, FollowerReads;
     /// The number of replicas that are moved between directories at once.
     "num.replica.alter.log.dirs.threads"
         num_replica_alter_log_dirs_threads: Option<i32> = Null, Any, ReadOnly;
     /// The number of time windows over which throttled replication is measured.
-    "replication.quota.window.num": i32 = "11", AtLeast(1), ReadOnly, Single;
+    "replication.quota.window.num": i32 = "11", AtLeast(1), ReadOnly, Quotas;
     /// The length of each time window for throttled replication.
-    "replication.quota.window.size.seconds": i32 = "1", AtLeast(1), ReadOnly, Single;
+    "replication.quota.window.size.seconds": i32 = "1", AtLeast(1), ReadOnly, Quotas;
     /// The number of time windows over which moves between directories are measured.
     "alter.log.dirs.replication.quota.window.num": i32 = "11", AtLeast(1), ReadOnly, Inert;
     /// The length of each time window for moves between directories.

@@ -32,15 +32,19 @@ macro_rules! metadata_keys {
     "controller.quorum.election.timeout.ms"
         controller_quorum_election_timeout_ms: i32 = "1000", AtLeast(0), ReadOnly;
     /// The longest random delay between two elections.
-    "controller.quorum.election.backoff.max.ms": i32 = "1000", AtLeast(0), ReadOnly, Single;
+    "controller.quorum.election.backoff.max.ms"
+        controller_quorum_election_backoff_max_ms: i32 = "1000", AtLeast(0), ReadOnly;
     /// A controller stands for election when it could not fetch from the active one for this long.
-    "controller.quorum.fetch.timeout.ms": i32 = "2000", AtLeast(0), ReadOnly, Single;
+    "controller.quorum.fetch.timeout.ms"
+        controller_quorum_fetch_timeout_ms: i32 = "2000", AtLeast(0), ReadOnly;
     /// The time for which changes of metadata are collected before they are written.
     "controller.quorum.append.linger.ms": i32 = "25", AtLeast(0), ReadOnly, Inert;
     /// The time that a controller waits for the response of another controller.
-    "controller.quorum.request.timeout.ms": i32 = "2000", AtLeast(0), ReadOnly, Single;
+    "controller.quorum.request.timeout.ms"
+        controller_quorum_request_timeout_ms: i32 = "2000", AtLeast(0), ReadOnly;
     /// The delay after a failed request to another controller.
-    "controller.quorum.retry.backoff.ms": i32 = "20", AtLeast(0), ReadOnly, Single;
+    "controller.quorum.retry.backoff.ms"
+        controller_quorum_retry_backoff_ms: i32 = "20", AtLeast(0), ReadOnly;
     /// The directory of the metadata log. By default the first one of `log.dirs`.
     "metadata.log.dir" metadata_log_dir: Option<String> = Null, Any, ReadOnly;
     /// A snapshot of the metadata is written after this many bytes of changes.

@@ -8,7 +8,7 @@ macro_rules! node_keys {
     "node.id" node_id: i32 = Required, AtLeast(0), ReadOnly;
     /// The former name of `node.id`. If both are set, they must be equal.
     "broker.id" broker_id: i32 = "-1", Any, ReadOnly;
-    /// The roles of this node. This release runs nodes that are `broker` and `controller`.
+    /// The roles of this node: `broker`, `controller` or both.
     "process.roles"
         process_roles: Vec<String> = Required, OneOf(&["broker", "controller"]), ReadOnly;
     /// The rack of this broker. Replicas are spread over racks, and clients can prefer their own.
@@ -33,19 +33,21 @@ macro_rules! node_keys {
     "controller.listener.names" controller_listener_names: Option<String> = Null, Any, ReadOnly;
     /// The listeners that open before the authorizer is ready. Here all listeners open together.
     "early.start.listeners" early_start_listeners: Option<String> = Null, Any, ReadOnly, Inert;
-    /// The controllers, each as `id@host:port`. This release allows this node only.
+    /// The controllers, each as `id@host:port`.
     "controller.quorum.voters" controller_quorum_voters: Vec<String> = "", NonEmptyList, ReadOnly;
     /// The addresses from which a node learns the controllers. A single node needs none.
     "controller.quorum.bootstrap.servers"
         controller_quorum_bootstrap_servers: Vec<String> = "", NonEmptyList, ReadOnly;
     /// A starting broker exits if no controller has registered it for this long.
-    "initial.broker.registration.timeout.ms": i32 = "60000", Any, ReadOnly, Single;
+    "initial.broker.registration.timeout.ms"
+        initial_broker_registration_timeout_ms: i32 = "60000", Any, ReadOnly;
     /// The interval at which a broker sends heartbeats to the controller.
     "broker.heartbeat.interval.ms" broker_heartbeat_interval_ms: i32 = "2000", Any, ReadOnly;
     /// The controller fences a broker from which no heartbeat has come for this long.
     "broker.session.timeout.ms" broker_session_timeout_ms: i32 = "9000", Any, ReadOnly;
     /// Whether a stopping broker hands its partitions to other brokers first.
-    "controlled.shutdown.enable": bool = "true", Any, ReadOnly, Single;
+    "controlled.shutdown.enable"
+        controlled_shutdown_enable: bool = "true", Any, ReadOnly;
     /// A starting node exits if it is not ready after this long.
     "server.max.startup.time.ms": i64 =
         "9223372036854775807", AtLeast(0), ReadOnly, Internal, Inert;
@@ -70,9 +72,9 @@ macro_rules! node_keys {
     /// The number of new connections that may wait until a listener accepts them.
     "socket.listen.backlog.size" socket_listen_backlog_size: i32 = "50", AtLeast(1), ReadOnly;
     /// The time limit for the first attempt to connect to another node.
-    "socket.connection.setup.timeout.ms": i64 = "10000", Any, ReadOnly, Single;
+    "socket.connection.setup.timeout.ms": i64 = "10000", Any, ReadOnly, Inert;
     /// The upper bound for the time limit of repeated attempts to connect to another node.
-    "socket.connection.setup.timeout.max.ms": i64 = "30000", Any, ReadOnly, Single;
+    "socket.connection.setup.timeout.max.ms": i64 = "30000", Any, ReadOnly, Inert;
     /// The limit of open connections on the broker or, with a listener prefix, on a listener.
     "max.connections" max_connections: i32 = "2147483647", AtLeast(0), ClusterWide;
     /// The limit of open connections from one IP address.
@@ -90,10 +92,10 @@ macro_rules! node_keys {
     /// The delay before the broker closes a connection whose authentication has failed.
     "connection.failed.authentication.delay.ms"
         connection_failed_authentication_delay_ms: i32 = "100", AtLeast(0), ReadOnly, Sasl;
-    /// The time that this node waits for the response of another node.
-    "request.timeout.ms": i32 = "30000", Any, ReadOnly, Single;
+    /// The time that this broker waits for another one during a transaction.
+    "request.timeout.ms" request_timeout_ms: i32 = "30000", Any, ReadOnly;
     /// The time that a request to another controller may take.
-    "controller.socket.timeout.ms": i32 = "30000", Any, ReadOnly, Single;
+    "controller.socket.timeout.ms": i32 = "30000", Any, ReadOnly, Inert;
     /// The largest response to a fetch request in bytes, even if the client requests more.
     "fetch.max.bytes" fetch_max_bytes: i32 = "57671680", AtLeast(1024), ReadOnly;
     /// The number of fetch sessions that the broker keeps for clients and followers.

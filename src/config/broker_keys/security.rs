@@ -127,50 +127,50 @@ macro_rules! security_keys {
 
     // TLS
     /// Whether clients must present a certificate (`required`), or may do so (`requested`).
-    "ssl.client.auth": String = "none", OneOf(&["required", "requested", "none"]), PerBroker, Tls;
+    "ssl.client.auth": String = "none", OneOf(&["required", "requested", "none"]), PerBroker;
     /// The TLS versions that are allowed.
-    "ssl.enabled.protocols": Vec<String> = "TLSv1.2,TLSv1.3", Any, PerBroker, Tls;
-    /// The TLS version of the Java SSL context.
-    "ssl.protocol": String = "TLSv1.3", Any, PerBroker, Tls;
+    "ssl.enabled.protocols": Vec<String> = "TLSv1.2,TLSv1.3", Any, PerBroker;
+    /// The highest TLS version if `ssl.enabled.protocols` is empty.
+    "ssl.protocol": String = "TLSv1.3", Any, PerBroker;
     /// The cipher suites that are allowed. Empty allows all that are secure.
-    "ssl.cipher.suites": Vec<String> = "", Any, PerBroker, Tls;
+    "ssl.cipher.suites": Vec<String> = "", Any, PerBroker;
     /// How this node checks the host name in the certificate of a server. Empty disables the check.
-    "ssl.endpoint.identification.algorithm": String = "https", Any, PerBroker, Tls;
-    /// The format of the key store: PEM, PKCS12 or JKS.
-    "ssl.keystore.type": String = "JKS", Any, PerBroker, Tls;
+    "ssl.endpoint.identification.algorithm": String = "https", Any, PerBroker;
+    /// The format of the key store: PEM, or JKS or PKCS12 for a file in either of these two.
+    "ssl.keystore.type": String = "JKS", Any, PerBroker;
     /// The file with the private key and the certificate of this node.
-    "ssl.keystore.location": Option<String> = Null, Any, PerBroker, Tls;
+    "ssl.keystore.location": Option<String> = Null, Any, PerBroker;
     /// The password of the key store.
-    "ssl.keystore.password": Option<Password> = Null, Any, PerBroker, Tls;
+    "ssl.keystore.password": Option<Password> = Null, Any, PerBroker;
     /// The password of the private key.
-    "ssl.key.password" ssl_key_password: Option<Password> = Null, Any, PerBroker, Tls;
+    "ssl.key.password" ssl_key_password: Option<Password> = Null, Any, PerBroker;
     /// The private key in PEM format, in place of a key store.
-    "ssl.keystore.key": Option<Password> = Null, Any, PerBroker, Tls;
+    "ssl.keystore.key": Option<Password> = Null, Any, PerBroker;
     /// The certificate chain in PEM format, in place of a key store.
-    "ssl.keystore.certificate.chain": Option<Password> = Null, Any, PerBroker, Tls;
-    /// The format of the trust store: PEM, PKCS12 or JKS.
-    "ssl.truststore.type": String = "JKS", Any, PerBroker, Tls;
+    "ssl.keystore.certificate.chain": Option<Password> = Null, Any, PerBroker;
+    /// The format of the trust store: PEM, or JKS or PKCS12 for a file in either of these two.
+    "ssl.truststore.type": String = "JKS", Any, PerBroker;
     /// The file with the trusted certificates.
-    "ssl.truststore.location": Option<String> = Null, Any, PerBroker, Tls;
+    "ssl.truststore.location": Option<String> = Null, Any, PerBroker;
     /// The password of the trust store.
-    "ssl.truststore.password": Option<Password> = Null, Any, PerBroker, Tls;
+    "ssl.truststore.password": Option<Password> = Null, Any, PerBroker;
     /// The trusted certificates in PEM format, in place of a trust store.
-    "ssl.truststore.certificates": Option<Password> = Null, Any, PerBroker, Tls;
+    "ssl.truststore.certificates": Option<Password> = Null, Any, PerBroker;
     /// The rules that map the name in the certificate of a client to a principal.
-    "ssl.principal.mapping.rules": String = "DEFAULT", Any, ReadOnly, Tls;
+    "ssl.principal.mapping.rules": String = "DEFAULT", Any, ReadOnly;
     /// Whether a new certificate may have another distinguished name while the node runs.
-    "ssl.allow.dn.changes": bool = "false", Any, ReadOnly, Tls;
+    "ssl.allow.dn.changes": bool = "false", Any, ReadOnly;
     /// Whether a new certificate may lack alternative names of the old one while the node runs.
-    "ssl.allow.san.changes": bool = "false", Any, ReadOnly, Tls;
+    "ssl.allow.san.changes": bool = "false", Any, ReadOnly;
     /// The Java class that creates TLS engines.
-    "ssl.engine.factory.class": Option<Class> = Null, Any, PerBroker, Tls;
+    "ssl.engine.factory.class": Option<Class> = Null, Any, PerBroker, Java;
     /// The algorithm of the Java key manager.
-    "ssl.keymanager.algorithm": String = "SunX509", Any, PerBroker, Tls;
+    "ssl.keymanager.algorithm": String = "SunX509", Any, PerBroker, Java;
     /// The algorithm of the Java trust manager.
-    "ssl.trustmanager.algorithm": String = "PKIX", Any, PerBroker, Tls;
+    "ssl.trustmanager.algorithm": String = "PKIX", Any, PerBroker, Java;
     /// The Java security provider for TLS.
-    "ssl.provider": Option<String> = Null, Any, PerBroker, Tls;
+    "ssl.provider": Option<String> = Null, Any, PerBroker, Java;
     /// The Java random number generator for TLS.
-    "ssl.secure.random.implementation": Option<String> = Null, Any, PerBroker, Tls;
+    "ssl.secure.random.implementation": Option<String> = Null, Any, PerBroker, Java;
     } };
 }

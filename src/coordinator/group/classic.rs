@@ -32,7 +32,7 @@ impl GroupMachine {
             if !group.members.is_empty() {
                 return self.join_consumer(ctx, request_id, &req);
             }
-            self.remove_empty_consumer_group(ctx, &req.group);
+            return self.replace_empty_consumer_group(ctx, request_id, req);
         }
         if !self.groups.contains_key(&req.group) {
             let mut group = ClassicGroup::new(req.group.clone(), Some(ctx.now.wall_ms));
@@ -158,7 +158,42 @@ impl GroupMachine {
         }
     }
 
+    /// Writes the record of a classic group in place of an empty consumer group, then handles the
+    /// join.
+    fn replace_empty_consumer_group(
+        &mut self,
+        ctx: &mut EventContext,
+        request_id: RequestId,
+        req: JoinGroup,
+    ) {
+        let group = self.groups.get(&req.group);
+        ctx.write_all(group.map(Group::tombstones).unwrap_or_default());
+        let classic = ClassicGroup::new(req.group.clone(), Some(ctx.now.wall_ms));
+        ctx.write(classic.initial_record());
+        self.once_appended(ctx, move |machine, ctx| machine.join(ctx, request_id, req));
+    }
+
     fn add(&mut self, ctx: &mut EventContext, request_id: RequestId, req: JoinGroup, id: Arc<str>) {
+        let Some(group) = self.classic(&req.group) else {
+            return;
+        };
+        if group.has_no_record {
+            ctx.write(group.initial_record());
+        }
+        self.after_append(ctx, move |machine, ctx, appended| match appended {
+            Ok(()) => machine.add_appended(ctx, request_id, req, id),
+            Err(_) => machine.remove_if_unwritten(&req.group),
+        });
+    }
+
+    /// Adds a member to a group that has a record.
+    fn add_appended(
+        &mut self,
+        ctx: &mut EventContext,
+        request_id: RequestId,
+        req: JoinGroup,
+        id: Arc<str>,
+    ) {
         let Some(group) = self.classic(&req.group) else {
             return;
         };
@@ -173,9 +208,7 @@ impl GroupMachine {
             waiting_sync: None,
             is_new: true,
         };
-        if std::mem::take(&mut group.has_no_record) {
-            ctx.write(group.initial_record());
-        }
+        group.has_no_record = false;
         group.add(id.clone(), member, &req.protocol_type);
         // The client does not know its member id yet, so it can neither send heartbeats nor leave.
         self.start_session(ctx, &req.group, &id, NEW_MEMBER_JOIN_TIMEOUT_MS);
@@ -195,23 +228,24 @@ impl GroupMachine {
         let Some(group) = self.classic(&req.group) else {
             return;
         };
-        let leader_before = group.leader.clone();
-        let Some(member) = group.replace_static_member(old, id.clone()) else {
+        // The group in memory changes only once its record is appended.
+        let mut changed = group.clone();
+        let leader_before = changed.leader.clone();
+        let Some(member) = changed.replace_static_member(old, id.clone()) else {
             return;
         };
         member.fail_waiting_requests(ctx, old, ErrorCode::FencedInstanceId);
-        let skips = req.supports_skipping_assignment;
-        update_joining_member(group, ctx, &id, request_id, req.clone());
-        let stays =
-            group.state == ClassicGroupState::Stable && group.select_protocol() == group.protocol;
+        update_joining_member(&mut changed, ctx, &id, request_id, req.clone());
+        let stays = changed.state == ClassicGroupState::Stable
+            && changed.select_protocol() == changed.protocol;
         if stays {
-            if let Some(member) = group.members.get_mut(&id) {
+            if let Some(member) = changed.members.get_mut(&id) {
                 member.waiting_join = None;
             }
-            ctx.write(group.record(|_, member| member.assignment.clone()));
-            let mut joined = join_result(group, &id);
-            let leads = group.is_leader(&id);
-            if skips {
+            ctx.write(changed.record(|_, member| member.assignment.clone()));
+            let mut joined = join_result(&changed, &id);
+            let leads = changed.is_leader(&id);
+            if req.supports_skipping_assignment {
                 joined.skip_assignment = leads;
             } else {
                 // Clients that cannot skip the assignment get their old id as the leader, so that
@@ -221,12 +255,20 @@ impl GroupMachine {
             }
             ctx.respond(request_id, Answer::JoinGroup(joined));
         }
-        self.timers
-            .cancel(&Deadline::Session(req.group.clone(), old.clone()));
-        self.start_session(ctx, &req.group, &id, req.session_timeout_ms);
-        if !stays {
-            self.rebalance_or_complete(ctx, &req.group);
-        }
+        let old = old.clone();
+        self.once_appended(ctx, move |machine, ctx| {
+            if let Some(group) = machine.classic(&req.group) {
+                changed.last_record = group.last_record.take();
+                *group = changed;
+            }
+            machine
+                .timers
+                .cancel(&Deadline::Session(req.group.clone(), old));
+            machine.start_session(ctx, &req.group, &id, req.session_timeout_ms);
+            if !stays {
+                machine.rebalance_or_complete(ctx, &req.group);
+            }
+        });
     }
 }
 

@@ -295,6 +295,24 @@ impl ClassicGroup {
         self.members.get_mut(&new)
     }
 
+    /// Lets the sync request of a member wait for the leader's assignments.
+    pub(super) fn add_waiting_sync(
+        &mut self,
+        ctx: &mut EventContext,
+        request_id: RequestId,
+        id: &str,
+    ) {
+        self.pending_sync_members.remove(id);
+        let Some(member) = self.members.get_mut(id) else {
+            return;
+        };
+        if let Some(earlier) = member.waiting_sync.replace(request_id) {
+            // The client gave up on its earlier sync request.
+            let error = ErrorCode::RebalanceInProgress;
+            ctx.respond(earlier, Answer::SyncGroup(Err(error)));
+        }
+    }
+
     pub(super) fn is_leader(&self, id: &str) -> bool {
         self.leader.as_deref() == Some(id)
     }

@@ -21,7 +21,7 @@ use super::consumer_state::{
 };
 use super::reconcile::{self, OwnedPartitions, ReconciliationTarget};
 use super::records::{GroupRecord, KEY_STRING_BYTES_MAX};
-use super::subscription;
+use super::subscription::{self, UnresolvedPatterns};
 use crate::base::re2::TopicRegex;
 use crate::config::BrokerConfig;
 use crate::machine::Now;
@@ -155,7 +155,7 @@ pub(super) struct HeartbeatOutcome {
     pub(super) new_state: Option<MemberState>,
     pub(super) rebalance_timeout_ms: i32,
     /// Regular expressions that must be resolved to topics.
-    pub(super) unresolved_regexes: Option<Vec<Arc<str>>>,
+    pub(super) unresolved_regexes: Option<UnresolvedPatterns>,
 }
 
 fn refuse<T>(code: ErrorCode, words: impl Into<Cow<'static, str>>) -> Result<T, Refusal> {
@@ -240,7 +240,7 @@ pub(super) fn heartbeat(
     };
     let member = find_or_create_member(&mut draft, &entry, |member| check_epoch(member, req))?;
     let updated = updated_member(&member, req);
-    let unresolved_regexes = update_subscription(&mut draft, &member, &updated, inputs)?;
+    let unresolved = update_subscription(&mut draft, &member, &updated, inputs)?;
     let owned = req.owned.as_deref();
     let reconciled = assign_and_reconcile(&mut draft, &updated, owned, inputs)?;
     let new_state = (reconciled != updated).then_some(reconciled.state);
@@ -264,7 +264,7 @@ pub(super) fn heartbeat(
         result,
         new_state,
         rebalance_timeout_ms: reconciled.rebalance_timeout_ms,
-        unresolved_regexes,
+        unresolved_regexes: unresolved.map(|it| UnresolvedPatterns::new(it, &req.visible_topics)),
     })
 }
 

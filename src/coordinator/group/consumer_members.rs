@@ -3,7 +3,7 @@
 //! `consumer` decides the outcome of a heartbeat. The functions here write its records and set its
 //! timers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::consumer::{self, DecisionInputs, GroupConfig, GroupDraft, HeartbeatOutcome};
@@ -17,12 +17,9 @@ use super::consumer_state::{
 use super::group::Group;
 use super::migration;
 use super::records::GroupRecord;
-use super::subscription;
-use super::{Deadline, Effect, EventContext, GroupMachine, MetadataView};
+use super::subscription::{self, UnresolvedPatterns};
+use super::{Deadline, Effect, EventContext, GroupMachine, MetadataView, member_deadlines};
 use crate::protocol::error::{ErrorCode, Refusal};
-
-/// The ids of members to remove, by group id.
-pub(super) type MembersToFence = BTreeMap<Arc<str>, Vec<Arc<str>>>;
 
 impl GroupMachine {
     pub(super) fn consumer(&self, id: &str) -> Option<&ConsumerGroup> {
@@ -61,9 +58,22 @@ impl GroupMachine {
         };
         let draft = self.draft_for_heartbeat(req, &view)?;
         let id = self.member_id(&req.member);
-        let step = consumer::heartbeat(draft, id, req, &inputs)?;
+        let mut step = consumer::heartbeat(draft, id, req, &inputs)?;
         self.check_size(&step.records)?;
-        Ok(self.apply_heartbeat(ctx, req, step, &view, &config))
+        let result = step.result.clone();
+        ctx.write_all(std::mem::take(&mut step.records));
+        let replaced = match self.groups.get(&req.group) {
+            Some(Group::Classic(classic)) => Some(classic.clone()),
+            Some(Group::Consumer(_)) | None => None,
+        };
+        let group = req.group.clone();
+        self.once_appended(ctx, move |machine, ctx| {
+            if let Some(classic) = replaced {
+                machine.cancel_classic_rebalance(ctx, *classic);
+            }
+            machine.apply_heartbeat(ctx, &group, step, &view, &config);
+        });
+        Ok(result)
     }
 
     /// The id of a member of a consumer group; a new one if the request has none.
@@ -106,31 +116,29 @@ impl GroupMachine {
         Err(Refusal::new(ErrorCode::GroupIdNotFound, words))
     }
 
+    /// Sets the timers of a group after the records of a heartbeat were appended.
     fn apply_heartbeat(
         &mut self,
         ctx: &mut EventContext,
-        req: &ConsumerHeartbeat,
+        group: &Arc<str>,
         step: HeartbeatOutcome,
         view: &MetadataView,
         config: &GroupConfig,
-    ) -> ConsumerHeartbeatResult {
-        if matches!(self.groups.get(&req.group), Some(Group::Classic(_))) {
-            self.cancel_classic_rebalance(ctx, &req.group);
-            for member in &step.migrated_members {
-                let own = member.classic.as_ref().map(|it| it.session_timeout_ms);
-                let session_ms = own.unwrap_or(config.session_timeout_ms);
-                self.schedule_member_deadlines(ctx, &req.group, member, session_ms);
-            }
+    ) {
+        for member in &step.migrated_members {
+            let own = member.classic.as_ref().map(|it| it.session_timeout_ms);
+            let session_ms = own.unwrap_or(config.session_timeout_ms);
+            self.schedule_member_deadlines(ctx, group, member, session_ms);
         }
-        let member = step.result.member.clone();
-        self.update_refresh_state(ctx, &req.group, view, step.unresolved_regexes);
-        self.start_session(ctx, &req.group, &member, config.session_timeout_ms);
+        let member = step.result.member;
+        self.update_refresh_state(ctx, group, view, step.unresolved_regexes);
+        self.start_session(ctx, group, &member, config.session_timeout_ms);
         // A member that switched from the classic protocol no longer joins or syncs.
         self.timers
-            .cancel(&Deadline::MemberJoin(req.group.clone(), member.clone()));
+            .cancel(&Deadline::MemberJoin(group.clone(), member.clone()));
         self.timers
-            .cancel(&Deadline::MemberSync(req.group.clone(), member.clone()));
-        let revocation = Deadline::Revocation(req.group.clone(), member);
+            .cancel(&Deadline::MemberSync(group.clone(), member.clone()));
+        let revocation = Deadline::Revocation(group.clone(), member);
         match step.new_state {
             Some(MemberState::UnrevokedPartitions) => {
                 self.schedule(ctx, revocation, step.rebalance_timeout_ms);
@@ -138,8 +146,6 @@ impl GroupMachine {
             Some(_) => self.timers.cancel(&revocation),
             None => {}
         }
-        ctx.write_all(step.records);
-        step.result
     }
 
     pub(super) fn refresh_state(&self, group: &str) -> RefreshState {
@@ -153,7 +159,7 @@ impl GroupMachine {
         ctx: &mut EventContext,
         group: &Arc<str>,
         view: &MetadataView,
-        unresolved_regexes: Option<Vec<Arc<str>>>,
+        unresolved_regexes: Option<UnresolvedPatterns>,
     ) {
         let known = self.refresh_states.entry(group.clone()).or_default();
         known.version = Some(view.version);
@@ -187,8 +193,8 @@ impl GroupMachine {
             away.epoch = LEAVE_GROUP_STATIC_EPOCH;
             away.pending_revocation.clear();
             ctx.write(away.assignment_record(&req.group));
-            self.timers
-                .cancel(&Deadline::Revocation(req.group.clone(), member.id.clone()));
+            let revocation = Deadline::Revocation(req.group.clone(), member.id.clone());
+            self.once_appended(ctx, move |machine, _| machine.timers.cancel(&revocation));
         } else {
             self.fence(ctx, &req.group, std::slice::from_ref(&member.id));
         }
@@ -213,9 +219,6 @@ impl GroupMachine {
             return;
         }
         let becomes_classic = migration::can_downgrade(group, &known, None, self.config());
-        for member in &known {
-            self.cancel_member_deadlines(id, member);
-        }
         if becomes_classic && self.downgrade_to_classic_group(ctx, id, &known, None, true) {
             return;
         }
@@ -239,16 +242,17 @@ impl GroupMachine {
         let hash = subscription::group_hash(&draft.group, &view.image);
         draft.bump_epoch(hash);
         ctx.write_all(draft.records);
+        let id = id.clone();
+        self.once_appended(ctx, move |machine, _| {
+            for member in &known {
+                machine.cancel_member_deadlines(&id, member);
+            }
+        });
     }
 
     pub(super) fn cancel_member_deadlines(&mut self, group: &Arc<str>, member: &Arc<str>) {
-        for deadline in [
-            Deadline::Session,
-            Deadline::Revocation,
-            Deadline::MemberJoin,
-            Deadline::MemberSync,
-        ] {
-            self.timers.cancel(&deadline(group.clone(), member.clone()));
+        for deadline in member_deadlines(group, member) {
+            self.timers.cancel(&deadline);
         }
     }
 
@@ -326,6 +330,7 @@ impl GroupMachine {
         let config = GroupConfig::of(self.config(), &view.image, &req.group);
         let known = self.refresh_states.entry(req.group.clone()).or_default();
         known.is_resolving = false;
+        let resolved_before = known.resolved;
         known.resolved = Some((req.version, ctx.now.wall_ms));
         let known = *known;
         let Some(group) = self.consumer(&req.group) else {
@@ -344,6 +349,14 @@ impl GroupMachine {
             return;
         }
         ctx.write_all(draft.records);
+        self.after_append(ctx, move |machine, _, appended| {
+            if appended.is_err()
+                && let Some(known) = machine.refresh_states.get_mut(&req.group)
+            {
+                // The next heartbeat requests the resolution again.
+                known.resolved = resolved_before;
+            }
+        });
     }
 
     pub(super) fn describe_consumers(

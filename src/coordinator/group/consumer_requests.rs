@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::assign::Assignment;
-use super::requests::Client;
+use super::requests::{Client, TopicFilter};
 use crate::base::TopicId;
 
 /// A consumer group member joins, reports its state, or leaves (ConsumerGroupHeartbeat). Fields are
@@ -26,6 +26,8 @@ pub(crate) struct ConsumerHeartbeat {
     pub(crate) client: Client,
     /// Whether the client generates its own member id (version 1 and later).
     pub(crate) must_have_id: bool,
+    /// The topics that the client may see. Its regular expression matches no others.
+    pub(crate) visible_topics: TopicFilter,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,6 +9,7 @@ use super::assign::Assignment;
 use super::consumer_requests::{
     ConsumerHeartbeat, DescribeConsumerGroups, DescribedConsumerGroup, StoreResolvedRegexes,
 };
+use super::requests::TopicFilter;
 use super::scenario::{GroupScenario, arc, group_shard, test_client};
 use super::subscription::resolve_regexes;
 use crate::base::{TopicId, Uuid};
@@ -38,6 +39,7 @@ pub(super) fn heartbeat_request(member: &str, epoch: i32) -> ConsumerHeartbeat {
         owned: None,
         client: test_client(),
         must_have_id: true,
+        visible_topics: TopicFilter::default(),
     }
 }
 

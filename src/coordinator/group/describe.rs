@@ -45,6 +45,7 @@ impl GroupMachine {
         ctx: &mut EventContext,
         req: &DeleteGroups,
     ) -> Vec<Result<(), ErrorCode>> {
+        ctx.outcome.is_divisible = true;
         let groups = req.groups.iter();
         groups.map(|id| self.delete_group(ctx, id)).collect()
     }

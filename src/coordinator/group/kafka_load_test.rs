@@ -16,6 +16,7 @@ use super::records::{
 };
 use super::scenario::new_group;
 use crate::base::TopicId;
+use crate::coordinator::entry::StoredRecord as _;
 
 /// Panics if Kafka could not load these records.
 pub(super) fn assert_kafka_loads(entries: &[JournalEntry]) {

@@ -211,20 +211,15 @@ pub(super) fn can_downgrade(
 }
 
 impl GroupMachine {
-    /// Deletes a consumer group without members to make room for a classic group.
-    pub(super) fn remove_empty_consumer_group(&mut self, ctx: &mut EventContext, id: &Arc<str>) {
-        let tombstones = self.groups.remove(id).map(|group| group.tombstones());
-        ctx.write_all(tombstones.unwrap_or_default());
-        self.refresh_states.remove(id);
-    }
-
-    /// Fails all waiting requests and stops the timers of a classic group before its conversion.
-    pub(super) fn cancel_classic_rebalance(&mut self, ctx: &mut EventContext, id: &Arc<str>) {
+    /// Fails all waiting requests and stops the timers of a classic group after its conversion.
+    pub(super) fn cancel_classic_rebalance(
+        &mut self,
+        ctx: &mut EventContext,
+        mut group: ClassicGroup,
+    ) {
+        let id = group.id.clone();
         self.timers.cancel(&Deadline::Join(id.clone()));
         self.timers.cancel(&Deadline::Sync(id.clone()));
-        let Some(group) = self.classic(id) else {
-            return;
-        };
         tracing::info!(group = %id, "the group switches to the consumer protocol");
         let mut gone: Vec<_> = group.pending.iter().cloned().collect();
         for (member_id, member) in &mut group.members {
@@ -237,9 +232,8 @@ impl GroupMachine {
     }
 
     /// Converts a consumer group to a classic group. The members in `leaving` are removed, and
-    /// `joining` may replace one of them. The group in memory changes immediately so that its
-    /// members can rejoin, and the records lead to the same state. Returns false and changes
-    /// nothing if the group record would be too large.
+    /// `joining` may replace one of them. Returns false and writes nothing if the group record would
+    /// be too large.
     pub(super) fn downgrade_to_classic_group(
         &mut self,
         ctx: &mut EventContext,
@@ -268,19 +262,34 @@ impl GroupMachine {
         ctx.write_all(group.tombstones());
         ctx.write(record);
         let before: Vec<_> = group.members.keys().cloned().collect();
-        for member in &before {
-            self.cancel_member_deadlines(id, member);
-        }
+        let id = id.clone();
+        self.once_appended(ctx, move |machine, ctx| {
+            for member in &before {
+                machine.cancel_member_deadlines(&id, member);
+            }
+            tracing::info!(group = %id, "the group switches back to the classic protocol");
+            machine.set_converted_group(ctx, &id, classic);
+            if rebalances {
+                machine.prepare_rebalance(ctx, &id);
+            }
+        });
+        true
+    }
+
+    /// Completes a group that was just created from its record: the record contains only one protocol
+    /// of each member.
+    fn set_converted_group(
+        &mut self,
+        ctx: &EventContext,
+        id: &Arc<str>,
+        mut classic: ClassicGroup,
+    ) {
         for (member, it) in &classic.members {
             self.start_session(ctx, id, member, it.session_timeout_ms);
         }
-        self.refresh_states.remove(id);
-        tracing::info!(group = %id, "the group switches back to the classic protocol");
+        let from_record = self.classic(id);
+        classic.last_record = from_record.and_then(|group| group.last_record.take());
         self.insert_classic(classic);
-        if rebalances {
-            self.prepare_rebalance(ctx, id);
-        }
-        true
     }
 }
 

@@ -225,6 +225,31 @@ fn converting_a_classic_group_fails_its_waiting_requests() {
 }
 
 #[test]
+fn a_refused_conversion_leaves_the_group_as_it_is() {
+    let mut group = new_group();
+    let old = group.stable_classic_group();
+    group.scenario.refuses_appends(Some(UnknownServerError));
+    let upgrade = group.sends(join_request("new", &["t"]));
+    assert_eq!(group.scenario.refusal_of(upgrade), Some(UnknownServerError));
+    assert_eq!(
+        (group.state(), group.heartbeats(&old, 1)),
+        ("Stable", Ok(()))
+    );
+    group.scenario.refuses_appends(None);
+    group.joins_consumer("new", &["t"]);
+    assert_eq!(group.heartbeats(&old, 1), Err(RebalanceInProgress));
+
+    group.scenario.refuses_appends(Some(UnknownServerError));
+    let downgrade = group.sends(heartbeat_request("new", -1));
+    let refusal = group.scenario.refusal_of(downgrade);
+    assert_eq!(refusal, Some(UnknownServerError));
+    assert_eq!(group.consumer_group_description().unwrap().members.len(), 2);
+    group.scenario.refuses_appends(None);
+    group.consumer_heartbeats("new", -1);
+    assert_eq!(group.member_count(), 1);
+}
+
+#[test]
 fn an_empty_group_changes_its_protocol_and_keeps_its_offsets() {
     let mut group = new_group();
     let old = group.stable_classic_group();

@@ -12,6 +12,7 @@ use super::migration::{can_downgrade, classic_metadata, encode_assignment, to_as
 use super::requests::{
     Answer, Heartbeat, JoinGroup, JoinResult, LeaveGroup, LeavingMember, SyncGroup, SyncResult,
 };
+use super::subscription::UnresolvedPatterns;
 use super::{Deadline, EventContext, GroupMachine, MetadataView};
 use crate::base::TopicId;
 use crate::machine::RequestId;
@@ -106,12 +107,16 @@ impl GroupMachine {
             consumer::assign_and_reconcile(&mut draft, &updated, Some(&owned), &inputs)?;
         let records = draft.records;
         self.check_size(&records)?;
-        self.update_refresh_state(ctx, &req.group, &view, unresolved);
+        let unresolved = unresolved.map(|it| UnresolvedPatterns::new(it, &req.visible_topics));
         ctx.write_all(records);
-        self.cancel_member_deadlines(&req.group, &id);
-        self.start_session(ctx, &req.group, &id, req.session_timeout_ms);
-        let sync = Deadline::MemberSync(req.group.clone(), id.clone());
-        self.schedule(ctx, sync, reconciled.rebalance_timeout_ms);
+        let (group, member, session_ms) = (req.group.clone(), id.clone(), req.session_timeout_ms);
+        let rebalance_ms = reconciled.rebalance_timeout_ms;
+        self.once_appended(ctx, move |machine, ctx| {
+            machine.update_refresh_state(ctx, &group, &view, unresolved);
+            machine.cancel_member_deadlines(&group, &member);
+            machine.start_session(ctx, &group, &member, session_ms);
+            machine.schedule(ctx, Deadline::MemberSync(group, member), rebalance_ms);
+        });
         self.respond_to_join(ctx, request_id, req, id, reconciled.epoch);
         Ok(())
     }

@@ -50,6 +50,8 @@ mod offsets_test;
 mod rebalance;
 mod reconcile;
 pub(crate) mod records;
+#[cfg(test)]
+mod refusal_test;
 pub(crate) mod requests;
 #[cfg(test)]
 pub(super) mod scenario;
@@ -63,13 +65,18 @@ use self::consumer_state::RefreshState;
 use self::group::Group;
 use self::offsets::Offsets;
 use self::records::GroupRecord;
-use self::requests::{Answer, Event, JoinResult};
+use self::requests::{Answer, DeleteTopicOffsets, Event, JoinResult};
 use crate::base::timers::Timers;
-use crate::base::{FastMap, Uuid};
+use crate::base::{FastMap, TopicId, Uuid};
 use crate::config::options::Options;
+use crate::coordinator::entry;
 use crate::machine::{Machine, Now, Outcome, RequestId};
 use crate::metadata::image::MetadataImage;
 use crate::protocol::error::ErrorCode;
+
+/// How long an expired timer waits after the log refused its records
+/// (`CoordinatorRuntime.EventBasedCoordinatorTimer`).
+const TIMER_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The metadata image of this broker and its version.
 #[derive(Clone, Debug)]
@@ -100,6 +107,8 @@ pub(crate) struct GroupMachine {
     settings: Arc<Settings>,
     /// Whether the log is still being loaded. Its records then replace the groups in memory.
     is_loading: bool,
+    /// The deleted topics whose offsets are not removed, because the log refused that.
+    unremoved_topics: Vec<(Arc<str>, TopicId)>,
 }
 
 /// A deadline of a group, or of a member given by group id and member id.
@@ -119,22 +128,12 @@ enum Deadline {
     Sync(Arc<str>),
     /// The next search for expired offsets is due.
     OffsetExpiry,
+    /// The removal of the offsets of deleted topics, which the log refused, is due again.
+    OffsetRemoval,
 }
 
-/// A record in the log of the group state machine.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) enum JournalEntry {
-    /// A record that takes effect immediately.
-    Record(GroupRecord),
-    /// A record that takes effect when the transaction of its producer commits.
-    Transactional(offsets::Producer, GroupRecord),
-    /// The end of a transaction.
-    EndTransaction {
-        producer: offsets::Producer,
-        coordinator_epoch: i32,
-        committed: bool,
-    },
-}
+/// An entry in the log of the group state machine.
+pub(crate) type JournalEntry = entry::JournalEntry<GroupRecord>;
 
 impl Deadline {
     /// The group id and member id of a member timeout.
@@ -144,9 +143,20 @@ impl Deadline {
             | Self::Revocation(group, member)
             | Self::MemberJoin(group, member)
             | Self::MemberSync(group, member) => Some((group, member)),
-            Self::Join(_) | Self::Sync(_) | Self::OffsetExpiry => None,
+            Self::Join(_) | Self::Sync(_) | Self::OffsetExpiry | Self::OffsetRemoval => None,
         }
     }
+}
+
+/// All timeouts that a member may have.
+fn member_deadlines(group: &Arc<str>, member: &Arc<str>) -> [Deadline; 4] {
+    [
+        Deadline::Session,
+        Deadline::Revocation,
+        Deadline::MemberJoin,
+        Deadline::MemberSync,
+    ]
+    .map(|deadline| deadline(group.clone(), member.clone()))
 }
 
 #[derive(Clone, Debug)]
@@ -154,7 +164,7 @@ pub(crate) enum Effect {
     /// Resolves regular expressions to topics and sends [`consumer_requests::StoreResolvedRegexes`].
     ResolveRegexes {
         group: Arc<str>,
-        patterns: Vec<Arc<str>>,
+        patterns: subscription::UnresolvedPatterns,
         view: MetadataView,
     },
 }
@@ -205,11 +215,12 @@ impl GroupMachine {
             refresh_states: FastMap::default(),
             settings,
             is_loading: true,
+            unremoved_topics: Vec::new(),
         }
     }
 
     /// Starts all timers after the log was replayed. This writes no records and sends no responses.
-    pub(crate) fn finish_loading(&mut self, now: Now) {
+    pub(crate) fn start_timers(&mut self, now: Now) {
         self.is_loading = false;
         let mut ctx = EventContext::new(now);
         self.finish_loading_classic_groups(&mut ctx);
@@ -218,6 +229,37 @@ impl GroupMachine {
             self.schedule_offset_expiration(now.instant);
         }
         debug_assert!(ctx.outcome.records.is_empty() && ctx.outcome.responses.is_empty());
+    }
+
+    /// Runs `then` with the result of appending the records of this event. Without records it runs
+    /// now. Changes of the transient state belong here if they must not happen without the records.
+    fn after_append(
+        &mut self,
+        ctx: &mut EventContext,
+        then: impl FnOnce(&mut Self, &mut EventContext, Result<(), ErrorCode>) + Send + 'static,
+    ) {
+        if ctx.outcome.records.is_empty() {
+            return then(self, ctx, Ok(()));
+        }
+        let step = move |machine: &mut Self, now, appended| {
+            let mut ctx = EventContext::new(now);
+            then(machine, &mut ctx, appended);
+            ctx.outcome
+        };
+        ctx.outcome.after_append.push(Box::new(step));
+    }
+
+    /// Runs `then` once the records of this event are appended, and never if they are refused.
+    fn once_appended(
+        &mut self,
+        ctx: &mut EventContext,
+        then: impl FnOnce(&mut Self, &mut EventContext) + Send + 'static,
+    ) {
+        self.after_append(ctx, |machine, ctx, appended| {
+            if appended.is_ok() {
+                then(machine, ctx);
+            }
+        });
     }
 
     /// Starts or restarts a timeout of `ms` milliseconds.
@@ -269,35 +311,63 @@ impl Machine for GroupMachine {
         self.timers.next()
     }
 
-    fn expire_timers(&mut self, now: Now) -> Outcome<Self> {
+    fn expire_timer(&mut self, now: Now) -> Outcome<Self> {
         let mut ctx = EventContext::new(now);
-        let mut fenced = consumer_members::MembersToFence::new();
-        while let Some(deadline) = self.timers.pop_due(now.instant) {
-            if let Some((group, member)) = deadline.member()
-                && self.must_fence_member(&deadline)
-            {
-                let members = fenced.entry(group.clone()).or_default();
-                members.push(member.clone());
-                continue;
-            }
-            match deadline {
-                Deadline::Session(group, member) => self.expire_session(&mut ctx, &group, &member),
-                Deadline::Join(group) => self.expire_join_phase(&mut ctx, &group),
-                Deadline::Sync(group) => self.expire_sync_phase(&mut ctx, &group),
-                Deadline::OffsetExpiry => self.expire_offsets(&mut ctx),
-                // The member has met its deadline or was removed.
-                Deadline::Revocation(..) | Deadline::MemberJoin(..) | Deadline::MemberSync(..) => {}
-            }
-        }
-        for (group, members) in fenced {
+        let Some(deadline) = self.timers.pop_due(now.instant) else {
+            return ctx.outcome;
+        };
+        let mut expired = vec![deadline.clone()];
+        if let Some((group, _)) = deadline.member()
+            && self.must_fence_member(&deadline)
+        {
+            // Members that are removed together cost the group one rebalance.
+            expired.extend(self.take_due_member_deadlines(group, now.instant));
+            let members = expired.iter().filter_map(Deadline::member);
+            let members: Vec<_> = members.map(|(_, member)| member.clone()).collect();
             tracing::info!(%group, ?members, "removing members that missed a deadline");
-            self.fence(&mut ctx, &group, &members);
+            self.fence(&mut ctx, group, &members);
+        } else {
+            self.expire(&mut ctx, deadline);
         }
+        self.after_append(&mut ctx, move |machine, ctx, appended| {
+            if appended.is_err() {
+                let again = ctx.now.instant + TIMER_RETRY_DELAY;
+                for deadline in expired {
+                    machine.timers.set(deadline, again);
+                }
+            }
+        });
         ctx.outcome
     }
 }
 
 impl GroupMachine {
+    fn expire(&mut self, ctx: &mut EventContext, deadline: Deadline) {
+        match deadline {
+            Deadline::Session(group, member) => self.expire_session(ctx, &group, &member),
+            Deadline::Join(group) => self.expire_join_phase(ctx, &group),
+            Deadline::Sync(group) => self.expire_sync_phase(ctx, &group),
+            Deadline::OffsetExpiry => self.expire_offsets(ctx),
+            Deadline::OffsetRemoval => {
+                let topics = std::mem::take(&mut self.unremoved_topics);
+                self.delete_topic_offsets(ctx, DeleteTopicOffsets { topics });
+            }
+            // The member has met its deadline or was removed.
+            Deadline::Revocation(..) | Deadline::MemberJoin(..) | Deadline::MemberSync(..) => {}
+        }
+    }
+
+    /// Removes and returns the deadlines that members of a consumer group have missed.
+    fn take_due_member_deadlines(&mut self, group: &Arc<str>, now: Instant) -> Vec<Deadline> {
+        let members = self.consumer(group).into_iter();
+        let members = members.flat_map(|group| group.members.keys());
+        let deadlines = members.flat_map(|member| member_deadlines(group, member));
+        let due = deadlines.filter(|it| self.timers.is_due(it, now) && self.must_fence_member(it));
+        let due: Vec<_> = due.collect();
+        due.iter().for_each(|deadline| self.timers.cancel(deadline));
+        due
+    }
+
     /// Handles a request. Returns `None` if its response may have to wait.
     fn answer(
         &mut self,
@@ -314,9 +384,23 @@ impl GroupMachine {
                 self.sync(ctx, request_id, req);
                 return None;
             }
-            Event::Heartbeat(req) => Answer::Heartbeat(self.heartbeat(ctx, &req)),
+            Event::Heartbeat(req) => {
+                // The response depends on no record. A member keeps its session even while commits
+                // wait for other replicas.
+                let answer = Answer::Heartbeat(self.heartbeat(ctx, &req));
+                ctx.outcome.immediate_responses.push((request_id, answer));
+                return None;
+            }
             Event::LeaveGroup(req) => Answer::LeaveGroup(self.leave(ctx, req)),
             Event::CommitOffsets(req) => Answer::CommitOffsets(self.commit(ctx, req)),
+            Event::EndOffsetTransaction(req) => {
+                ctx.outcome.records.push(JournalEntry::EndTransaction {
+                    producer: req.producer,
+                    coordinator_epoch: req.coordinator_epoch,
+                    committed: req.committed,
+                });
+                Answer::EndOffsetTransaction(())
+            }
             Event::FetchOffsets(req) => Answer::FetchOffsets(self.fetch(&req)),
             Event::DeleteOffsets(req) => Answer::DeleteOffsets(self.delete_offsets(ctx, &req)),
             Event::ListGroups(req) => Answer::ListGroups(self.list(&req)),
@@ -333,7 +417,7 @@ impl GroupMachine {
                 Answer::StoreResolvedRegexes(())
             }
             Event::DeleteTopicOffsets(req) => {
-                self.delete_topic_offsets(ctx, &req);
+                self.delete_topic_offsets(ctx, req);
                 Answer::DeleteTopicOffsets(())
             }
         })

@@ -14,18 +14,9 @@ use super::requests::{
     CommitOffsets, CommittedPartition, DeleteOffsets, DeleteTopicOffsets, FetchOffsets,
     FetchedOffset, FetchedTopic, PerPartition, RequestedTopic,
 };
-use super::{Deadline, EventContext, GroupMachine, JournalEntry};
-use crate::base::{LeaderEpoch, TopicId};
+use super::{Deadline, EventContext, GroupMachine, JournalEntry, TIMER_RETRY_DELAY};
+use crate::base::{LeaderEpoch, ProducerId, TopicId};
 use crate::protocol::error::ErrorCode;
-
-pub(crate) use crate::base::ProducerId;
-
-/// The id and epoch of a transactional producer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Producer {
-    pub(crate) id: ProducerId,
-    pub(crate) epoch: i16,
-}
 
 /// Stored offsets by group id, topic name and partition.
 type OffsetsByGroup = BTreeMap<Arc<str>, BTreeMap<Arc<str>, BTreeMap<i32, StoredOffset>>>;
@@ -219,6 +210,7 @@ impl GroupMachine {
             Some(ms) => (now_ms.saturating_add(ms), KEY_STRING_BYTES_MAX),
             None => (NO_EXPIRY, usize::MAX),
         };
+        ctx.outcome.is_divisible = true;
         let mut committed = Vec::with_capacity(req.topics.len());
         for topic in &req.topics {
             let commit = |partition: &CommittedPartition| {
@@ -361,6 +353,7 @@ impl GroupMachine {
         let group = self.groups.get(&req.group);
         let group = group.ok_or(ErrorCode::GroupIdNotFound)?;
         group.check_delete_offsets()?;
+        ctx.outcome.is_divisible = true;
         let mut deleted = Vec::with_capacity(req.topics.len());
         for (topic, partitions) in &req.topics {
             let is_subscribed = group.is_subscribed_to(topic);
@@ -388,8 +381,9 @@ impl GroupMachine {
         }
     }
 
-    /// Deletes the committed and pending offsets of deleted topics.
-    pub(super) fn delete_topic_offsets(&self, ctx: &mut EventContext, req: &DeleteTopicOffsets) {
+    /// Deletes the committed and pending offsets of deleted topics. If the log refuses that, it is
+    /// repeated until the log accepts it.
+    pub(super) fn delete_topic_offsets(&mut self, ctx: &mut EventContext, req: DeleteTopicOffsets) {
         let mut deleted = BTreeSet::new();
         let maps = std::iter::once(&self.offsets.committed).chain(self.offsets.open.values());
         for (group, topics) in maps.flatten() {
@@ -406,6 +400,14 @@ impl GroupMachine {
         for (group, name, partition) in deleted {
             ctx.write(tombstone(group, name, partition));
         }
+        ctx.outcome.is_divisible = true;
+        self.after_append(ctx, move |machine, ctx, appended| {
+            if appended.is_err() {
+                machine.unremoved_topics.extend(req.topics);
+                let again = ctx.now.instant + TIMER_RETRY_DELAY;
+                machine.timers.set(Deadline::OffsetRemoval, again);
+            }
+        });
     }
 
     /// Schedules the next search for expired offsets unless one is scheduled.
@@ -420,6 +422,7 @@ impl GroupMachine {
 
     /// Deletes expired offsets, and groups that have neither members nor offsets.
     pub(super) fn expire_offsets(&mut self, ctx: &mut EventContext) {
+        ctx.outcome.is_divisible = true;
         let keep_ms = i64::from(self.config().offsets_retention_minutes) * 60_000;
         let now_ms = ctx.now.wall_ms;
         for (id, group) in &self.groups {

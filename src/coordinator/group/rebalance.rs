@@ -174,6 +174,8 @@ impl GroupMachine {
         }
         let is_empty = group.members.is_empty();
         if is_empty {
+            // The members are gone even if the log refuses this record. After a restart of the
+            // coordinator their sessions would expire again.
             ctx.write(group.record(|_, _| Bytes::new()));
         }
         for member in late {
@@ -226,42 +228,42 @@ impl GroupMachine {
         let Some(group) = self.classic(&req.group) else {
             return;
         };
-        group.pending_sync_members.remove(&req.member);
-        let leads = group.is_leader(&req.member);
-        let Some(member) = group.members.get_mut(&req.member) else {
-            return;
-        };
         if state == ClassicGroupState::Stable {
+            group.pending_sync_members.remove(&req.member);
+            let assignment = group.members.get(&req.member);
             let synced = SyncResult {
                 protocol_type: group.protocol_type.clone(),
                 protocol: group.protocol.clone(),
-                assignment: member.assignment.clone(),
+                assignment: assignment.map_or_else(Bytes::new, |it| it.assignment.clone()),
             };
             return ctx.respond(request_id, Answer::SyncGroup(Ok(synced)));
         }
-        if let Some(earlier) = member.waiting_sync.replace(request_id) {
-            // The client gave up on its earlier sync request.
-            let error = ErrorCode::RebalanceInProgress;
-            ctx.respond(earlier, Answer::SyncGroup(Err(error)));
+        if !group.is_leader(&req.member) {
+            return group.add_waiting_sync(ctx, request_id, &req.member);
         }
-        if leads {
-            // The last of several assignments for the same member applies.
-            let assignments = req.assignments.iter();
-            let assignments: HashMap<_, _> = assignments.map(|(id, it)| (&**id, it)).collect();
-            let assigned = |id: &str| assignments.get(id).copied().cloned().unwrap_or_default();
-            let record = group.record(|id, _| assigned(id));
-            if !(settings.record_fits)(&record) {
-                let released = fail_waiting_syncs(group, ctx, ErrorCode::UnknownServerError);
-                self.restart_sessions(ctx, &req.group, released);
-                self.prepare_rebalance(ctx, &req.group);
+        // The last of several assignments for the same member applies.
+        let assignments: HashMap<_, _> = req.assignments.into_iter().collect();
+        let record = group.record(|id, _| assignments.get(id).cloned().unwrap_or_default());
+        if !(settings.record_fits)(&record) {
+            group.add_waiting_sync(ctx, request_id, &req.member);
+            let released = fail_waiting_syncs(group, ctx, ErrorCode::UnknownServerError);
+            self.restart_sessions(ctx, &req.group, released);
+            self.prepare_rebalance(ctx, &req.group);
+            return;
+        }
+        // If the log refuses the record, the other members go on waiting. The leader rejoins the
+        // same generation and sends its assignments again. (Kafka starts another rebalance.)
+        ctx.write(record);
+        self.once_appended(ctx, move |machine, ctx| {
+            let Some(group) = machine.classic(&req.group) else {
                 return;
-            }
-            ctx.write(record);
+            };
+            group.add_waiting_sync(ctx, request_id, &req.member);
             for (id, member) in &mut group.members {
-                member.assignment = assigned(id);
+                member.assignment = assignments.get(id).cloned().unwrap_or_default();
             }
-            self.propagate_assignment(ctx, &req.group);
-        }
+            machine.propagate_assignment(ctx, &req.group);
+        });
     }
 
     fn check_sync(&mut self, req: &SyncGroup) -> Result<ClassicGroupState, ErrorCode> {

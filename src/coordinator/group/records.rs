@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::base::{LeaderEpoch, TopicId};
+use crate::coordinator::entry::StoredRecord;
 use crate::protocol::codec::{self, Field, Malformed, Reader, Writer, message};
 
 /// The oldest type of offset commit records. Its layout equals version 0 of the current type.
@@ -117,9 +118,8 @@ records! {
     ) 0..=0;
 }
 
-impl GroupRecord {
-    /// Decodes a record. Returns `None` for an unknown record type.
-    pub(crate) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, Malformed> {
+impl StoredRecord for GroupRecord {
+    fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, Malformed> {
         let (kind, key) = split_version(key)?;
         let kind = match kind {
             LEGACY_OFFSET_COMMIT => 1,
@@ -128,22 +128,22 @@ impl GroupRecord {
         Self::read(kind, key, value)
     }
 
-    /// The encoded key of the record.
-    pub(crate) fn key(&self) -> Vec<u8> {
+    fn key(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(TYPICAL_BYTES);
         out.extend_from_slice(&self.kind().to_be_bytes());
         self.write_key(&mut out);
         out
     }
 
-    /// The encoded value of the record; `None` for a tombstone.
-    pub(crate) fn value(&self) -> Option<Vec<u8>> {
+    fn value(&self) -> Option<Vec<u8>> {
         let version = self.version();
         let mut out = Vec::with_capacity(TYPICAL_BYTES);
         out.extend_from_slice(&version.to_be_bytes());
         self.write_value(version, &mut out).then_some(out)
     }
+}
 
+impl GroupRecord {
     /// The version in which Kafka 4.1 writes the value (`GroupCoordinatorRecordHelpers`).
     fn version(&self) -> i16 {
         match self {

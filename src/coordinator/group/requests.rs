@@ -1,6 +1,7 @@
 //! Requests to the group state machine and their results. The API layer translates them from and to
 //! protocol messages.
 
+use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,8 +11,8 @@ use super::consumer_requests::{
     ConsumerHeartbeat, ConsumerHeartbeatResult, DescribeConsumerGroups, DescribedConsumerGroup,
     StoreResolvedRegexes,
 };
-use super::offsets::Producer;
 use crate::base::TopicId;
+use crate::coordinator::entry::Producer;
 use crate::machine::request::define_requests;
 use crate::protocol::error::{ErrorCode, Refusal};
 
@@ -22,6 +23,7 @@ define_requests! {
     Heartbeat -> Result<(), ErrorCode>;
     LeaveGroup -> Vec<Result<(), ErrorCode>>;
     CommitOffsets -> Result<PerPartition<Result<(), ErrorCode>>, ErrorCode>;
+    EndOffsetTransaction -> ();
     FetchOffsets -> Result<Vec<FetchedTopic>, ErrorCode>;
     DeleteOffsets -> Result<PerPartition<Result<(), ErrorCode>>, ErrorCode>;
     ListGroups -> Vec<ListedGroup>;
@@ -60,6 +62,31 @@ pub(crate) struct JoinGroup {
     pub(crate) requires_known_member_id: bool,
     /// Whether JoinGroup can ask the leader to skip the assignment (KIP-814).
     pub(crate) supports_skipping_assignment: bool,
+    /// The topics that the client may see, if the regular expressions of other members must be
+    /// resolved again.
+    pub(crate) visible_topics: TopicFilter,
+}
+
+/// Selects topics by name; by default all.
+#[derive(Clone, Default)]
+pub(crate) struct TopicFilter(Option<Arc<SelectsTopic>>);
+
+type SelectsTopic = dyn Fn(&str) -> bool + Send + Sync;
+
+impl TopicFilter {
+    pub(crate) fn new(selects: impl Fn(&str) -> bool + Send + Sync + 'static) -> Self {
+        Self(Some(Arc::new(selects)))
+    }
+
+    pub(crate) fn selects(&self, topic: &str) -> bool {
+        self.0.as_ref().is_none_or(|selects| selects(topic))
+    }
+}
+
+impl fmt::Debug for TopicFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if self.0.is_some() { "some" } else { "all" })
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -175,6 +202,14 @@ pub(crate) struct CommittedPartition {
     pub(crate) offset: i64,
     pub(crate) leader_epoch: i32,
     pub(crate) metadata: Arc<str>,
+}
+
+/// Commits or discards the pending offsets of a transaction (WriteTxnMarkers).
+#[derive(Clone, Debug)]
+pub(crate) struct EndOffsetTransaction {
+    pub(crate) producer: Producer,
+    pub(crate) coordinator_epoch: i32,
+    pub(crate) committed: bool,
 }
 
 /// Reads committed offsets (OffsetFetch).

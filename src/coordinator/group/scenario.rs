@@ -9,16 +9,16 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::group::Group;
-use super::offsets::{Producer, ProducerId};
 use super::records::GroupRecord;
 use super::requests::{
     Client, CommitOffsets, CommittedPartition, CommittedTopic, DeleteGroups, DeleteOffsets,
     DescribeGroups, DescribedGroup, FetchOffsets, FetchedOffset, FetchedTopic, Heartbeat,
     JoinGroup, JoinResult, LeaveGroup, LeavingMember, ListGroups, ListedGroup, RequestedTopic,
-    SyncGroup,
+    SyncGroup, TopicFilter,
 };
 use super::{GroupMachine, JournalEntry, MetadataView, Settings};
-use crate::base::{TopicId, Uuid};
+use crate::base::{ProducerId, TopicId, Uuid};
+use crate::coordinator::entry::{Producer, StoredRecord as _};
 use crate::coordinator::testkit::test_options;
 use crate::machine::request::Request;
 use crate::machine::testkit::{ReplayableMachine, Scenario};
@@ -55,7 +55,7 @@ impl ReplayableMachine for GroupMachine {
         super::kafka_load_test::assert_kafka_loads(records);
         let mut again = Self::new(self.settings.clone());
         records.iter().for_each(|record| again.replay(record));
-        again.finish_loading(now);
+        again.start_timers(now);
         again
     }
 }
@@ -159,7 +159,7 @@ pub(super) fn group_shard(options: &[(&str, &str)]) -> GroupScenario {
     let settings = test_settings(options, cluster.clone());
     let test = Scenario::new(|now| {
         let mut machine = GroupMachine::new(settings);
-        machine.finish_loading(now);
+        machine.start_timers(now);
         machine
     });
     GroupScenario {
@@ -186,6 +186,7 @@ pub(super) fn join_group_request(member: &str, options: &JoinOptions) -> JoinGro
             .collect(),
         requires_known_member_id: options.version >= 4,
         supports_skipping_assignment: options.version >= 9,
+        visible_topics: TopicFilter::default(),
     }
 }
 
@@ -471,6 +472,7 @@ fn test_producer(id: i64) -> Producer {
     Producer {
         id: ProducerId(id),
         epoch: 0,
+        verification: crate::replica::TransactionVerification::NotRequired,
     }
 }
 

@@ -12,6 +12,7 @@ use twox_hash::XxHash3_64;
 
 use super::assign::{Assignment, GroupSpec, MemberSpec};
 use super::consumer_state::{ConsumerGroup, Member};
+use super::requests::TopicFilter;
 use crate::base::TopicId;
 use crate::base::re2::TopicRegex;
 use crate::metadata::image::MetadataImage;
@@ -136,10 +137,28 @@ fn without_deleted_partitions(
     target
 }
 
+/// Regular expressions whose topics are not known yet.
+#[derive(Clone, Debug)]
+pub(crate) struct UnresolvedPatterns {
+    pub(super) patterns: Vec<Arc<str>>,
+    /// The topics that the member may see whose request needs the result. As in Kafka, the result
+    /// then applies to the whole group.
+    pub(super) visible_topics: TopicFilter,
+}
+
+impl UnresolvedPatterns {
+    pub(super) fn new(patterns: Vec<Arc<str>>, visible_topics: &TopicFilter) -> Self {
+        Self {
+            patterns,
+            visible_topics: visible_topics.clone(),
+        }
+    }
+}
+
 /// Resolves regular expressions to topics. Takes too long with many topics to run inside the state
 /// machine.
 pub(crate) fn resolve_regexes(
-    patterns: &[Arc<str>],
+    unresolved: &UnresolvedPatterns,
     image: &MetadataImage,
 ) -> Vec<(Arc<str>, BTreeSet<Arc<str>>)> {
     let resolve = |pattern: &Arc<str>| {
@@ -147,9 +166,10 @@ pub(crate) fn resolve_regexes(
         let regex = TopicRegex::compile(pattern).ok();
         let names = image.topics.iter().map(|topic| &topic.name);
         let matching = names.filter(|name| regex.as_ref().is_some_and(|it| it.matches(name)));
-        (pattern.clone(), matching.cloned().collect())
+        let visible = matching.filter(|name| unresolved.visible_topics.selects(name));
+        (pattern.clone(), visible.cloned().collect())
     };
-    patterns.iter().map(resolve).collect()
+    unresolved.patterns.iter().map(resolve).collect()
 }
 
 #[cfg(test)]
@@ -240,9 +260,19 @@ mod tests {
 
     #[test]
     fn regexes_resolve_to_matching_topics() {
-        let patterns = [Arc::from("x|a.*"), Arc::from("(")];
-        let found = resolve_regexes(&patterns, &image());
-        assert_eq!(found[0].1, [Arc::from("a.b-c_1")].into());
-        assert!(found[1].1.is_empty());
+        let mut unresolved = UnresolvedPatterns {
+            patterns: vec![Arc::from("x|a.*"), Arc::from("("), Arc::from(".*")],
+            visible_topics: TopicFilter::default(),
+        };
+        let topics = |names: &[&str]| names.iter().map(|name| Arc::from(*name)).collect();
+        let resolved = |unresolved: &_| {
+            let resolved = resolve_regexes(unresolved, &image()).into_iter();
+            resolved.map(|(_, topics)| topics).collect::<Vec<_>>()
+        };
+        let all = [&["a.b-c_1"][..], &[], &["a.b-c_1", "orders"]].map(topics);
+        assert_eq!(resolved(&unresolved), all);
+        unresolved.visible_topics = TopicFilter::new(|topic| topic == "orders");
+        let visible = [&[][..], &[], &["orders"]].map(topics);
+        assert_eq!(resolved(&unresolved), visible);
     }
 }

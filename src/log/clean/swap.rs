@@ -14,9 +14,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::log::dirs::layout::{self, CLEANED, FileName, SWAP, SegmentFile};
 use crate::log::fault::{Fault, WithPath, ignore_missing};
 use crate::log::file_cache::LazyFile;
+use crate::log::layout::{self, CLEANED, FileName, SWAP, SegmentFile};
 use crate::log::log::{DeletedFiles, Log};
 use crate::log::segment::Segment;
 use crate::log::segment::scan::BatchScanner;

@@ -113,11 +113,14 @@ impl LogDirs {
         self.damaged.read().contains_key(partition)
     }
 
-    /// Renames the damaged logs of a topic to `-delete`. The caller removes the returned
-    /// directories.
-    pub(crate) fn delete_damaged(&self, topic: &str) -> Vec<DeletedDir> {
+    /// Renames the damaged logs of the selected partitions to `-delete`. The caller removes the
+    /// returned directories.
+    pub(crate) fn delete_damaged(
+        &self,
+        is_selected: impl Fn(&TopicPartition) -> bool,
+    ) -> Vec<DeletedDir> {
         let mut damaged = self.damaged.write();
-        let gone = damaged.extract_if(|partition, _| &*partition.topic == topic);
+        let gone = damaged.extract_if(|partition, _| is_selected(partition));
         let gone =
             gone.filter_map(
                 |(partition, log)| match log.dir.rename_damaged(&log.partition_dir, "-delete") {

@@ -9,17 +9,17 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
-use super::checkpoint::{self, CLEANER_OFFSETS, HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
-use super::layout::{
-    self, CLEAN_SHUTDOWN, LOCK, META_PROPERTIES, MetaProperties, PartitionDirName,
-};
 use crate::base::{DirectoryId, TopicId, TopicPartition};
+use crate::log::checkpoint::{self, CLEANER_OFFSETS, HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
 use crate::log::config::LogConfig;
 use crate::log::fault::{Fault, WithPath, ignore_missing};
 use crate::log::file_cache::FileCache;
+use crate::log::layout::{
+    self, CLEAN_SHUTDOWN, LOCK, META_PROPERTIES, MetaProperties, PartitionDirName,
+};
 use crate::log::log::Log;
 use crate::log::read::WeakLogReader;
-use crate::log::recovery::{self, LogOpenOptions, RecoveryProgress};
+use crate::log::recovery::{self, GapPolicy, LogOpenOptions, RecoveryProgress};
 use crate::os::disk::{Disk, DiskSpace, FileLock};
 use crate::os::random;
 
@@ -329,6 +329,7 @@ impl LogDir {
         &self,
         partition_dir: &PartitionDir,
         config: Arc<LogConfig>,
+        gaps: GapPolicy,
         now_ms: i64,
         progress: &mut dyn FnMut(RecoveryProgress),
     ) -> Result<Log, Fault> {
@@ -344,6 +345,7 @@ impl LogDir {
             had_clean_shutdown: is_clean,
             recovery_point: offsets.map_or(0, |offsets| offsets.recovery_point),
             log_start_offset: offsets.map_or(0, |offsets| offsets.log_start),
+            gaps,
             now_ms,
         };
         recovery::open(open, progress)
@@ -368,6 +370,7 @@ impl LogDir {
         LogOpenOptions {
             partition: new.partition.clone(),
             dir,
+            gaps: GapPolicy::Keep,
             cache: Arc::clone(&self.cache),
             config: Arc::clone(new.config),
             had_clean_shutdown: true,

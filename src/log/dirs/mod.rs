@@ -8,10 +8,8 @@
 //! - [`checkpoint`]: small text files with the offsets of all partitions
 //! - [`layout`]: the names of files and directories, and `meta.properties`
 
-pub(super) mod checkpoint;
 mod damaged;
 mod futures;
-pub(crate) mod layout;
 pub(crate) mod log_dir;
 pub(crate) mod relocate;
 
@@ -27,10 +25,11 @@ use super::fault::Fault;
 use super::file_cache::FileCache;
 use super::log::Log;
 use super::read::LogReader;
-use super::recovery::RecoveryProgress;
+use super::recovery::{GapPolicy, RecoveryProgress};
 use crate::base::{DirectoryId, TopicId, TopicPartition};
+use crate::log::checkpoint::{HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
 use crate::os::disk::Disk;
-use checkpoint::{HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
+use crate::os::tasks;
 use damaged::DamagedLog;
 use log_dir::{DeletedDir, LockedDir, LogDir, NewLog, NodeIdentity, PartitionDir};
 
@@ -92,6 +91,7 @@ pub(crate) enum CreateLogError {
 /// The options for loading all logs at the start.
 pub(crate) struct LoadOptions<'a> {
     pub(crate) config_of: &'a (dyn Fn(&TopicPartition) -> Arc<LogConfig> + Sync),
+    pub(crate) gap_policy_of: &'a (dyn Fn(&TopicPartition) -> GapPolicy + Sync),
     pub(crate) threads_per_dir: usize,
     pub(crate) now_ms: i64,
     /// Called with the progress of log recovery, from several threads.
@@ -235,12 +235,7 @@ impl LogDirs {
                 }
             }
         };
-        std::thread::scope(|scope| {
-            for _ in 1..options.threads_per_dir.max(1) {
-                scope.spawn(work);
-            }
-            work();
-        });
+        tasks::run_on_threads(options.threads_per_dir, work);
         let duplicates = duplicates.into_inner();
         first_fault.into_inner().map_or(Ok(duplicates), Err)
     }
@@ -252,8 +247,9 @@ impl LogDirs {
         options: &LoadOptions<'_>,
     ) -> Result<Option<LogHandle>, Fault> {
         let config = (options.config_of)(&partition_dir.partition);
+        let gaps = (options.gap_policy_of)(&partition_dir.partition);
         let mut progress = |progress| (options.progress)(&partition_dir.partition, progress);
-        let log = match dir.open_log(partition_dir, config, options.now_ms, &mut progress) {
+        let log = match dir.open_log(partition_dir, config, gaps, options.now_ms, &mut progress) {
             Ok(log) => log,
             Err(fault) if fault.is_corruption() => {
                 self.report_damaged(dir, partition_dir, &fault);
@@ -634,16 +630,17 @@ fn write_starts(dir: &Arc<LogDir>, logs: &[(TopicPartition, LogHandle)]) -> Resu
 mod tests {
     use super::*;
     use crate::base::{LeaderEpoch, Uuid};
+    use crate::log::checkpoint::CLEANER_OFFSETS;
     use crate::log::read::{LookupResult, ReadRange};
     use crate::log::testkit::*;
     use crate::os::disk::TempDir;
-    use checkpoint::CLEANER_OFFSETS;
 
     fn open(path: &Path) -> (LogDirs, LoadResult) {
         let dirs = open_log_dirs(&[path.to_owned()]);
         assert!(!dirs.has_offline());
         let loaded = dirs.load(&LoadOptions {
             config_of: &|_| Arc::default(),
+            gap_policy_of: &|_| GapPolicy::Keep,
             threads_per_dir: 2,
             now_ms: NOW,
             progress: &|_, _| (),
@@ -804,7 +801,7 @@ mod tests {
         write_file(&path, b"version: 0\ntopic_");
         let (dirs, _) = open(dir.path());
         assert!(dirs.has_damaged(&partition) && dirs.log(&partition).is_none());
-        let deleted = dirs.delete_damaged("t").pop().unwrap();
+        let deleted = dirs.delete_damaged(|it| *it == partition).pop().unwrap();
         assert!(Disk.exists(deleted.path()) && !dirs.has_damaged(&partition));
     }
 

@@ -7,8 +7,9 @@
 
 use bytes::Bytes;
 
+use crate::log::copied_batches::FollowerAppendError;
 use crate::log::fault::{Fault, WithPath};
-use crate::log::log::{AppendError, Log};
+use crate::log::log::Log;
 use crate::log::read::{LogReader, LookupResult, ReadRange};
 
 /// The reason why copying a log to another directory failed.
@@ -61,20 +62,35 @@ impl Log {
         }
     }
 
+    /// Empties a copy from an earlier process if it ends with records that `log` has lost. Other
+    /// records may get their offsets.
+    pub(crate) fn restart_copy_if_diverged(
+        &mut self,
+        log: &LogReader,
+        now_ms: i64,
+    ) -> Result<(), Fault> {
+        let last = self.log_end_offset() - 1;
+        if last < log.log_end_offset() && self.epochs.epoch_at(last) == log.epoch_at(last) {
+            return Ok(());
+        }
+        self.truncate_fully_and_start_at(log.log_start_offset(), now_ms)?
+            .remove()
+    }
+
     fn append_copied(&mut self, bytes: &Bytes, here: i64, now_ms: i64) -> Result<u64, CopyError> {
         let path = self.partition().to_string().into();
         match self.append_as_follower(bytes, now_ms) {
             Ok(Some(appended)) => Ok(appended.size as u64),
-            Ok(None) | Err(AppendError::UnexpectedOffset { .. } | AppendError::Rejected(_)) => {
+            Ok(None) | Err(FollowerAppendError::UnexpectedOffset { .. }) => {
                 let why = "no batch follows the last one";
                 Err(CopyError::Read(Fault::Malformed { path, why }))
             }
-            Err(AppendError::Corrupt(source)) => Err(CopyError::Read(Fault::Batch {
+            Err(FollowerAppendError::Corrupt(source)) => Err(CopyError::Read(Fault::Batch {
                 path,
                 position: u64::try_from(here).unwrap_or(0),
                 source,
             })),
-            Err(AppendError::Fault(fault)) => Err(fault.into()),
+            Err(FollowerAppendError::Fault(fault)) => Err(fault.into()),
         }
     }
 

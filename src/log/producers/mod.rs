@@ -14,13 +14,12 @@
 //! - [`snapshot`]: the file that stores the state at an offset
 //! - [`rebuild`]: restores the state at an offset from a snapshot and the batches after it
 
-pub(super) mod rebuild;
 pub(super) mod snapshot;
 
 use std::collections::{BTreeMap, HashMap};
 
 use super::index::txn_index::AbortedTxn;
-use crate::protocol::error::ErrorCode;
+use super::rejection::ProducerFault;
 use crate::protocol::records::batch::BatchHeader;
 use snapshot::StoredProducer;
 
@@ -102,8 +101,18 @@ pub(crate) struct VerificationGuard(u64);
 pub(crate) enum TransactionVerification {
     NotRequired,
     /// A verification is required. The guard identifies the one that took place, if any.
-    #[cfg_attr(not(test), expect(dead_code, reason = "transactions need it"))]
     Required(Option<VerificationGuard>),
+    /// The batch is a marker with the epoch of its producer's next transaction. If that one is
+    /// already open, the marker is a delayed copy.
+    EndsEarlierEpoch,
+}
+
+/// A transactional batch that is about to be appended.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TransactionalWrite {
+    pub(crate) producer_id: i64,
+    pub(crate) producer_epoch: i16,
+    pub(crate) base_sequence: i32,
 }
 
 /// A verification that was started and whose transaction has no batch here yet.
@@ -311,30 +320,31 @@ impl Producers {
     /// has an open transaction here, which was verified before.
     pub(crate) fn begin_verification(
         &mut self,
-        header: &BatchHeader,
+        write: TransactionalWrite,
         bumps_epoch: bool,
         now_ms: i64,
     ) -> Option<VerificationGuard> {
-        let id = header.producer_id;
-        if self.has_open_transaction(id, header.producer_epoch) {
+        let id = write.producer_id;
+        if self.has_open_transaction(id, write.producer_epoch) {
             return None;
         }
         let guard = VerificationGuard(self.next_guard);
         let entry = self.verifications.entry(id).or_insert(Verification {
             guard,
-            epoch: header.producer_epoch,
-            lowest_sequence: header.base_sequence,
+            epoch: write.producer_epoch,
+            lowest_sequence: write.base_sequence,
             bumps_epoch,
             timestamp: now_ms,
         });
         if entry.guard == guard {
             self.next_guard += 1;
         }
-        if entry.epoch == header.producer_epoch {
-            entry.lowest_sequence = entry.lowest_sequence.min(header.base_sequence);
-        } else if entry.epoch < header.producer_epoch {
-            entry.epoch = header.producer_epoch;
-            entry.lowest_sequence = header.base_sequence;
+        if entry.epoch == write.producer_epoch {
+            entry.lowest_sequence = entry.lowest_sequence.min(write.base_sequence);
+        } else if entry.epoch < write.producer_epoch {
+            entry.bumps_epoch = bumps_epoch;
+            entry.epoch = write.producer_epoch;
+            entry.lowest_sequence = write.base_sequence;
         }
         entry.timestamp = now_ms;
         Some(entry.guard)
@@ -346,14 +356,13 @@ impl Producers {
         entry.is_some_and(|entry| Some(entry.guard) == guard)
     }
 
-    /// Checks the epoch, sequence and transaction of a batch. Kafka sends no error messages for
-    /// these errors.
+    /// Checks the epoch, sequence and transaction of a batch.
     pub(crate) fn check_batch(
         &self,
         header: &BatchHeader,
         origin: AppendOrigin,
         proof: TransactionVerification,
-    ) -> Result<AppendDecision, ErrorCode> {
+    ) -> Result<AppendDecision, ProducerFault> {
         if origin == AppendOrigin::Replication {
             return Ok(AppendDecision::Append);
         }
@@ -367,8 +376,8 @@ impl Producers {
             return Ok(AppendDecision::Duplicate(batch));
         }
         check.epoch()?;
+        self.check_verification(header, proof)?;
         if origin == AppendOrigin::Client {
-            self.check_verification(header, proof)?;
             check.check_sequence(self.verifications.get(&header.producer_id))?;
         }
         check.check_transaction()?;
@@ -379,17 +388,21 @@ impl Producers {
         &self,
         header: &BatchHeader,
         proof: TransactionVerification,
-    ) -> Result<(), ErrorCode> {
+    ) -> Result<(), ProducerFault> {
         let (id, epoch) = (header.producer_id, header.producer_epoch);
         let proven = match proof {
-            TransactionVerification::NotRequired => true,
+            TransactionVerification::NotRequired | TransactionVerification::EndsEarlierEpoch => {
+                true
+            }
             TransactionVerification::Required(guard) => {
                 !header.is_transactional()
                     || self.has_open_transaction(id, epoch)
                     || self.is_verified(id, guard)
             }
         };
-        proven.then_some(()).ok_or(ErrorCode::InvalidTxnState)
+        proven
+            .then_some(())
+            .ok_or(ProducerFault::InvalidTransactionState)
     }
 
     /// Checks the epochs of a transaction marker.
@@ -397,12 +410,18 @@ impl Producers {
         &self,
         header: &BatchHeader,
         marker: EndTxnMarker,
-    ) -> Result<(), ErrorCode> {
+        proof: TransactionVerification,
+    ) -> Result<(), ProducerFault> {
+        if proof == TransactionVerification::EndsEarlierEpoch
+            && self.has_open_transaction(header.producer_id, header.producer_epoch)
+        {
+            return Err(ProducerFault::StaleEpoch);
+        }
         let known = self.by_id.get(&header.producer_id);
         ProducerCheck { header, known }.epoch()?;
         let fenced = known.is_some_and(|one| one.coordinator_epoch > marker.coordinator_epoch);
         if fenced {
-            return Err(ErrorCode::TransactionCoordinatorFenced);
+            return Err(ProducerFault::FencedCoordinator);
         }
         Ok(())
     }
@@ -449,7 +468,12 @@ impl Producers {
             producer.txn_first_offset = Some(header.base_offset);
             self.open_txns.insert(header.base_offset, id);
         }
-        if header.is_transactional() {
+        if header.is_transactional()
+            && self
+                .verifications
+                .get(&id)
+                .is_some_and(|it| it.epoch <= epoch)
+        {
             self.verifications.remove(&id);
         }
     }
@@ -470,7 +494,14 @@ impl Producers {
         if let Some(first_offset) = producer.txn_first_offset.take() {
             self.open_txns.remove(&first_offset);
         }
-        self.verifications.remove(&id);
+        // With an epoch for each transaction, the next one may be in verification already.
+        if self
+            .verifications
+            .get(&id)
+            .is_some_and(|it| !it.bumps_epoch || it.epoch < epoch)
+        {
+            self.verifications.remove(&id);
+        }
         completed
     }
 }
@@ -493,16 +524,16 @@ impl ProducerCheck<'_> {
         known.batches.iter().find(same).copied()
     }
 
-    fn epoch(&self) -> Result<(), ErrorCode> {
+    fn epoch(&self) -> Result<(), ProducerFault> {
         match self.known {
             Some(known) if self.header.producer_epoch < known.check_epoch => {
-                Err(ErrorCode::InvalidProducerEpoch)
+                Err(ProducerFault::StaleEpoch)
             }
             Some(_) | None => Ok(()),
         }
     }
 
-    fn check_sequence(&self, verification: Option<&Verification>) -> Result<(), ErrorCode> {
+    fn check_sequence(&self, verification: Option<&Verification>) -> Result<(), ProducerFault> {
         let first = self.header.base_sequence;
         let fresh = self.known.is_none_or(|known| known.batches.is_empty());
         // A client that increases its epoch with each transaction starts each transaction with
@@ -512,7 +543,7 @@ impl ProducerCheck<'_> {
                 || first > verification.lowest_sequence
         });
         if unexpected || !self.is_next_batch() {
-            return Err(ErrorCode::OutOfOrderSequenceNumber);
+            return Err(ProducerFault::OutOfOrderSequence);
         }
         Ok(())
     }
@@ -527,10 +558,10 @@ impl ProducerCheck<'_> {
         }
     }
 
-    fn check_transaction(&self) -> Result<(), ErrorCode> {
+    fn check_transaction(&self) -> Result<(), ProducerFault> {
         let open = self.known.is_some_and(|one| one.txn_first_offset.is_some());
         if open && !self.header.is_transactional() {
-            return Err(ErrorCode::InvalidTxnState);
+            return Err(ProducerFault::InvalidTransactionState);
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use super::AppendDecision::{Append, Duplicate};
 use super::*;
 
-const OUT_OF_ORDER: Result<AppendDecision, ErrorCode> = Err(ErrorCode::OutOfOrderSequenceNumber);
+const OUT_OF_ORDER: Result<AppendDecision, ProducerFault> = Err(ProducerFault::OutOfOrderSequence);
 const NOT_REQUIRED: TransactionVerification = TransactionVerification::NotRequired;
 
 /// Creates a batch of `count` records of producer 1 that will be appended at `offset`.
@@ -35,7 +35,7 @@ fn with_producer(id: i64, mut header: BatchHeader) -> BatchHeader {
 }
 
 impl Producers {
-    fn append(&mut self, header: BatchHeader) -> Result<AppendDecision, ErrorCode> {
+    fn append(&mut self, header: BatchHeader) -> Result<AppendDecision, ProducerFault> {
         let decision = self.check_batch(&header, AppendOrigin::Client, NOT_REQUIRED)?;
         if decision == Append {
             self.apply_batch(&header);
@@ -55,7 +55,9 @@ fn end(producers: &mut Producers, header: BatchHeader, committed: bool) -> Optio
     let mut header = transactional(header);
     header.set_control(true);
     header.base_sequence = -1;
-    producers.check_marker(&header, marker(committed)).unwrap();
+    producers
+        .check_marker(&header, marker(committed), NOT_REQUIRED)
+        .unwrap();
     producers.apply_marker(&header, marker(committed))
 }
 
@@ -122,7 +124,7 @@ fn a_new_epoch_begins_at_zero_and_fences_the_old() {
     producers.append(batch(5, 0, 1, 1)).unwrap();
     assert_eq!(
         producers.append(batch(4, 1, 1, 2)),
-        Err(ErrorCode::InvalidProducerEpoch)
+        Err(ProducerFault::StaleEpoch)
     );
 }
 
@@ -136,7 +138,7 @@ fn an_open_transaction_holds_the_stable_offset_until_its_marker() {
     assert_eq!(producers.first_open_txn_offset(), Some(10));
     assert_eq!(
         producers.append(batch(0, 2, 1, 13)),
-        Err(ErrorCode::InvalidTxnState)
+        Err(ProducerFault::InvalidTransactionState)
     );
     let mut producers = reloaded(&producers);
     let done = end(&mut producers, batch(0, 0, 1, 13), false).unwrap();
@@ -160,7 +162,7 @@ fn a_marker_with_a_higher_epoch_resets_the_sequence_numbers() {
     assert_eq!(stored.coordinator_epoch, 3);
     assert_eq!(
         producers.append(transactional(batch(0, 2, 1, 3))),
-        Err(ErrorCode::InvalidProducerEpoch)
+        Err(ProducerFault::StaleEpoch)
     );
     assert_eq!(
         producers.append(transactional(batch(1, 2, 1, 3))),
@@ -176,8 +178,8 @@ fn a_coordinator_of_an_older_epoch_is_fenced() {
     end(&mut producers, batch(0, 0, 1, 2), true);
     let mut old = marker(true);
     old.coordinator_epoch = 2;
-    let checked = producers.check_marker(&batch(0, 0, 1, 3), old);
-    assert_eq!(checked, Err(ErrorCode::TransactionCoordinatorFenced));
+    let checked = producers.check_marker(&batch(0, 0, 1, 3), old, NOT_REQUIRED);
+    assert_eq!(checked, Err(ProducerFault::FencedCoordinator));
 }
 
 #[test]
@@ -188,16 +190,22 @@ fn the_first_batch_of_a_transaction_must_be_verified() {
         let verification = TransactionVerification::Required(guard);
         producers.check_batch(header, AppendOrigin::Client, verification)
     };
-    let unverified = Err(ErrorCode::InvalidTxnState);
+    let unverified = Err(ProducerFault::InvalidTransactionState);
     assert_eq!(check(&producers, &first, None), unverified);
-    let guard = producers.begin_verification(&first, true, 0);
+    let guard = producers.begin_verification(write_of(&first), true, 0);
     assert!(guard.is_some());
-    assert_eq!(producers.begin_verification(&first, true, 0), guard);
+    assert_eq!(
+        producers.begin_verification(write_of(&first), true, 0),
+        guard
+    );
     assert_eq!(check(&producers, &first, guard), Ok(Append));
     let later = transactional(batch(0, 1, 1, 0));
     assert_eq!(check(&producers, &later, guard), OUT_OF_ORDER);
     producers.apply_batch(&first);
-    assert_eq!(producers.begin_verification(&later, true, 0), None);
+    assert_eq!(
+        producers.begin_verification(write_of(&later), true, 0),
+        None
+    );
     assert_eq!(check(&producers, &later, None), Ok(Append));
     end(&mut producers, batch(0, 0, 1, 1), true);
     let next = transactional(batch(0, 1, 1, 2));
@@ -226,4 +234,40 @@ fn a_follower_does_not_check_sequence_numbers() {
     let odd = batch(3, 77, 1, 1);
     let decision = producers.check_batch(&odd, AppendOrigin::Replication, NOT_REQUIRED);
     assert_eq!(decision, Ok(Append));
+}
+
+#[test]
+fn a_marker_invalidates_the_verification_of_its_own_transaction_only() {
+    for (bumps_epoch, marker_epoch, stays) in [(false, 1, false), (true, 2, false), (true, 1, true)]
+    {
+        let mut producers = Producers::default();
+        let guard = producers.begin_verification(write_of(&batch(1, 0, 1, 1)), bumps_epoch, 0);
+        end(&mut producers, batch(marker_epoch, 0, 1, 0), true);
+        assert_eq!(producers.is_verified(1, guard), stays);
+    }
+}
+
+#[test]
+fn a_delayed_copy_of_a_marker_does_not_end_the_next_transaction() {
+    let mut producers = Producers::default();
+    let check = |it: &Producers| {
+        it.check_marker(
+            &batch(1, 0, 1, 3),
+            marker(true),
+            TransactionVerification::EndsEarlierEpoch,
+        )
+    };
+    producers.append(transactional(batch(0, 0, 1, 0))).unwrap();
+    assert_eq!(check(&producers), Ok(()));
+    end(&mut producers, batch(1, 0, 1, 1), true);
+    producers.append(transactional(batch(1, 0, 1, 2))).unwrap();
+    assert_eq!(check(&producers), Err(ProducerFault::StaleEpoch));
+}
+
+fn write_of(header: &BatchHeader) -> TransactionalWrite {
+    TransactionalWrite {
+        producer_id: header.producer_id,
+        producer_epoch: header.producer_epoch,
+        base_sequence: header.base_sequence,
+    }
 }

@@ -5,8 +5,8 @@
 use std::path::{Path, PathBuf};
 
 use super::Producers;
-use crate::log::dirs::layout::{self, SegmentFile};
 use crate::log::fault::{Fault, WithPath};
+use crate::log::layout::{self, SegmentFile};
 use crate::os::disk::{Disk, OpenMode};
 use crate::protocol::records::checksum;
 

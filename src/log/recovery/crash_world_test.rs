@@ -10,9 +10,9 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::base::TopicPartition;
+use crate::log::checkpoint::{self, LOG_STARTS, RECOVERY_POINTS};
 use crate::log::clean::cleaner::CleaningSignal;
 use crate::log::config::LogConfig;
-use crate::log::dirs::checkpoint::{self, LOG_STARTS, RECOVERY_POINTS};
 use crate::log::fault::Fault;
 use crate::log::log::{AppendError, DeletedFiles, Log};
 use crate::log::read::{LookupResult, ReadRange};

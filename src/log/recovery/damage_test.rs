@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::base::LeaderEpoch;
 use crate::log::log::Log;
 use crate::log::read::{LogReader, ReadRange};
-use crate::log::recovery;
+use crate::log::recovery::{self, GapPolicy};
 use crate::log::testkit::*;
 use crate::os::disk::{Disk, OpenMode, TempDir};
 use crate::protocol::records::batch::Batches;
@@ -58,6 +58,29 @@ fn files(dir: &Path, ending: &str) -> Vec<PathBuf> {
 fn write_byte(path: &Path, at: usize, byte: u8) {
     let file = Disk.open(path, OpenMode::Write).unwrap();
     file.write_all_at(&[byte], at as u64).unwrap();
+}
+
+#[test]
+fn a_replica_ends_at_a_segment_that_has_lost_whole_batches() {
+    for (gaps, recovery_point, expected_end) in [
+        (GapPolicy::Truncate, 0, 2),
+        (GapPolicy::Truncate, 2, 2),
+        // Only compaction removes batches below the recovery point.
+        (GapPolicy::Truncate, 4, 80),
+        (GapPolicy::Keep, 0, 80),
+    ] {
+        let dir = TempDir::new();
+        let (_, batches) = closed_log(&dir);
+        write_file(&files(dir.path(), ".log")[0], &batches[&0]);
+        let mut options = opening(dir.path(), small_segments());
+        (options.gaps, options.recovery_point) = (gaps, recovery_point);
+        let log = recovery::open(options, &mut |_| ()).unwrap();
+        assert_eq!(
+            log.log_end_offset(),
+            expected_end,
+            "{gaps:?} from {recovery_point}"
+        );
+    }
 }
 
 #[test]

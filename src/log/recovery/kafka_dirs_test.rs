@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use crate::base::TopicPartition;
+use crate::log::checkpoint::{self, LOG_STARTS, RECOVERY_POINTS};
 use crate::log::config::LogConfig;
-use crate::log::dirs::checkpoint::{self, LOG_STARTS, RECOVERY_POINTS};
 use crate::log::log::Log;
 use crate::log::read::{LogReader, LookupResult, ReadRange};
 use crate::log::recovery;

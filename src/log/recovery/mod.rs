@@ -7,10 +7,8 @@
 //! from the start of that segment. File changes that the crash interrupted are first undone or
 //! completed.
 //!
-//! - [`resume_points`]: stores positions inside a segment from which a recovery can start
 //! - [`start_position`]: finds the position from which a recovery starts
 
-pub(super) mod resume_points;
 mod start_position;
 
 #[cfg(test)]
@@ -30,23 +28,24 @@ use std::sync::Arc;
 
 use tracing::warn;
 
+use super::active_segment::ActiveSegmentState;
+use super::checkpoint::{self, LEADER_EPOCHS};
 use super::clean::swap;
 use super::config::LogConfig;
-use super::dirs::checkpoint::{self, LEADER_EPOCHS};
-use super::dirs::layout::{self, FileName, SegmentFile};
 use super::fault::{Fault, WithPath};
 use super::file_cache::{FileCache, LazyFile};
-use super::flush;
+use super::flush_state;
+use super::layout::{self, FileName, SegmentFile};
 use super::leader_epochs::LeaderEpochs;
-use super::log::Log;
-use super::prepare::PendingCreation;
-use super::producers::rebuild::{
-    ProducersAtOffset, producers_at, remove_unused_snapshots, replay_batch,
-};
+use super::log::{Log, PendingCreation};
+
 use super::producers::snapshot;
 use super::producers::{CompletedTxn, Producers};
 use super::read::SharedState;
-use super::roll::ActiveSegmentState;
+use super::rebuild_producers::{
+    ProducersAtOffset, producers_at, remove_unused_snapshots, replay_batch,
+};
+use super::resume_points::LogPosition;
 use super::segment::scan::{
     BatchScanner, HEADERS_CHUNK_BYTES, SEARCH_CHUNK_BYTES, SEGMENT_CHUNK_BYTES, ScanError,
     ScannedBatch,
@@ -54,7 +53,6 @@ use super::segment::scan::{
 use super::segment::{AppendedBatch, Segment};
 use crate::base::{LeaderEpoch, TopicId, TopicPartition};
 use crate::protocol::records::batch::BadBatch;
-use resume_points::LogPosition;
 use start_position::RecoveryStart;
 
 /// Larger batches are skipped by a new read at the next header, smaller ones are read through.
@@ -76,7 +74,18 @@ pub(crate) struct LogOpenOptions {
     pub(crate) recovery_point: i64,
     /// The checkpointed log start offset; 0 if it is unknown.
     pub(crate) log_start_offset: i64,
+    pub(crate) gaps: GapPolicy,
     pub(crate) now_ms: i64,
+}
+
+/// What a recovery does if offsets above the recovery point are missing between two segments. Either
+/// compaction has removed them, or a power loss has cut the first segment between two batches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum GapPolicy {
+    /// The later segments stay, because they may be the only copy of their records.
+    Keep,
+    /// The log ends before the gap, so that the replica fetches the rest again.
+    Truncate,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -253,7 +262,7 @@ fn build_log(
         producers: Producers::default(),
         epochs,
         active_state: ActiveSegmentState::new(&options.config, options.now_ms),
-        flush: flush::FlushState::new(offset_range.1),
+        flush: flush_state::FlushState::new(offset_range.1),
         recent_batch_count: 0,
         is_modified: false,
         is_dir_durable: false,
@@ -520,7 +529,10 @@ fn recover_segments(
         recovery.next_segment_offset = segments
             .get(at + 1)
             .map_or(i64::MAX, |next| next.base_offset);
-        if !recovery.recover_segment(segment, resumed.take())? {
+        let is_valid = recovery.recover_segment(segment, resumed.take())?;
+        let may_lack_batches = at + 1 < segments.len()
+            && (durable_offset..recovery.next_segment_offset).contains(&recovery.next_offset);
+        if !is_valid || (may_lack_batches && options.gaps == GapPolicy::Truncate) {
             keep = at + 1;
             break;
         }

@@ -1,15 +1,15 @@
 //! Finds where the recovery of a segment starts: at the last resume point below the recovery point
-//! (see [`super::resume_points`]).
+//! (see [`crate::log::resume_points`]).
 
 use std::collections::BTreeSet;
 
-use super::resume_points::LogPosition;
 use super::{LogOpenOptions, producer_expiration_deadline};
 use crate::log::config::LogConfig;
-use crate::log::dirs::layout::{self, SegmentFile};
 use crate::log::fault::{Fault, WithPath};
+use crate::log::layout::{self, SegmentFile};
 use crate::log::producers::Producers;
 use crate::log::producers::snapshot;
+use crate::log::resume_points::LogPosition;
 use crate::log::segment::Segment;
 use crate::log::segment::scan::{HEADERS_CHUNK_BYTES, SEARCH_CHUNK_BYTES, ScanError};
 

@@ -17,12 +17,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::Mutex;
 
 use super::config::LogConfig;
-use super::dirs::layout::{self, SegmentFile};
 use super::fault::{Fault, WithPath};
 use super::file_cache::{FileCache, LazyFile};
 use super::index::offset_index::{OffsetIndex, OffsetPosition};
 use super::index::time_index::{TimeIndex, TimestampOffset};
 use super::index::txn_index::TxnIndex;
+use super::layout::{self, SegmentFile};
 use crate::os::disk::File;
 use recent_batches::{BatchLocation, RecentBatches};
 use scan::{BatchScanner, SEARCH_CHUNK_BYTES, ScanError, ScannedBatch};
@@ -158,22 +158,27 @@ impl Segment {
         Ok(*cached.insert(found))
     }
 
-    /// Appends a batch in one write call. If that fails, the segment is unchanged: the written part
-    /// lies beyond the known size and is cut off.
-    pub(crate) fn append(&self, pieces: &[&[u8]], batch: AppendedBatch) -> Result<(), Fault> {
+    /// Writes batches behind the known size, where they count after [`Segment::add_written_batch`].
+    /// If that fails, the segment is unchanged: the written part is cut off.
+    pub(crate) fn write_at_end(&self, pieces: &[&[u8]]) -> Result<(), Fault> {
         let file = self.log.open_for_writing()?;
+        file.write_vectored_at(pieces, self.size())
+            .or_else(|error| {
+                self.discard_written();
+                Err(error).with_path(&self.log.path())
+            })
+    }
+
+    fn discard_written(&self) {
+        // If truncating the file fails, too, the next append or recovery removes the partial batch.
+        let _ = self.truncate_file(self.size());
+    }
+
+    /// Adds the next written batch to the segment. After a failure all further ones are cut off.
+    pub(crate) fn add_written_batch(&self, size: u64, batch: AppendedBatch) -> Result<(), Fault> {
         let position = self.size();
-        let written = match file.write_vectored_at(pieces, position) {
-            Ok(()) => self.index_batch(position, batch),
-            error => error.with_path(&self.log.path()),
-        };
-        if let Err(fault) = written {
-            // If truncating the file fails, too, the next append or recovery removes the partial
-            // batch.
-            let _ = file.set_len(position);
-            return Err(fault);
-        }
-        let size = pieces.iter().map(|piece| piece.len() as u64).sum();
+        self.index_batch(position, batch)
+            .inspect_err(|_| self.discard_written())?;
         let mut tail = self.recent_batches.lock();
         tail.push(batch.base_offset, batch.last_offset, position, size);
         self.size.store(position + size, Ordering::Release);

@@ -1,6 +1,6 @@
 //! Registrations of brokers and controllers: endpoints, features, fencing and log directories.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crate::base::{DirectoryId, NodeId, Uuid};
@@ -9,7 +9,7 @@ use crate::metadata::record::{
     RegisterControllerRecord,
 };
 
-use super::ReplayError;
+use super::{ReplayError, changed_keys};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Brokers(Arc<HashMap<NodeId, Arc<BrokerRegistration>>>);
@@ -93,9 +93,15 @@ impl BrokerRegistration {
 }
 
 /// The directory id of a replica whose log directory is offline (DirectoryId.LOST).
-const LOST: DirectoryId = DirectoryId(Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]));
+pub(crate) const LOST: DirectoryId =
+    DirectoryId(Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]));
 
 impl Brokers {
+    /// The brokers whose registrations differ from those of an earlier image.
+    pub(in crate::metadata) fn changed_since(&self, before: &Self) -> BTreeSet<NodeId> {
+        changed_keys(&before.0, &self.0)
+    }
+
     /// The registration of the broker with this id.
     pub(crate) fn registration(&self, id: NodeId) -> Option<&Arc<BrokerRegistration>> {
         self.0.get(&id)
@@ -201,6 +207,11 @@ impl Brokers {
 }
 
 impl Controllers {
+    /// The controllers whose registrations differ from those of an earlier image.
+    pub(in crate::metadata) fn changed_since(&self, before: &Self) -> BTreeSet<NodeId> {
+        changed_keys(&before.0, &self.0)
+    }
+
     /// The registration of a controller.
     pub(crate) fn registration(&self, id: NodeId) -> Option<&Arc<ControllerRegistration>> {
         self.0.get(&id)

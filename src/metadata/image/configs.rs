@@ -1,11 +1,11 @@
 //! Dynamic options, by the resource that they belong to.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crate::metadata::record::{ConfigRecord, Record};
 
-use super::ReplayError;
+use super::{ReplayError, changed_keys};
 
 /// The type of a resource with dynamic options (ConfigResource.Type).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -76,6 +76,11 @@ impl Resource {
 }
 
 impl Configs {
+    /// The resources whose options differ from those of an earlier image.
+    pub(in crate::metadata) fn changed_since(&self, before: &Self) -> BTreeSet<Resource> {
+        changed_keys(&before.0, &self.0)
+    }
+
     /// The dynamic options of a resource; `None` when none is set.
     pub(crate) fn options_of(&self, resource: &Resource) -> Option<&Arc<DynamicOptions>> {
         self.0.get(resource)

@@ -15,6 +15,9 @@ pub(crate) mod quotas;
 pub(crate) mod security;
 pub(crate) mod topics;
 
+use std::collections::{BTreeSet, HashMap};
+use std::hash::Hash;
+
 use crate::base::{NodeId, ProducerId, TopicId};
 use crate::metadata::changes::Changes;
 use crate::metadata::record::{ProducerIdsRecord, Record};
@@ -180,6 +183,23 @@ impl MetadataImage {
         changes.add_record(record);
         Ok(())
     }
+}
+
+/// The keys whose values differ between two maps, including those that only one of them contains.
+fn changed_keys<K, V>(before: &HashMap<K, V>, after: &HashMap<K, V>) -> BTreeSet<K>
+where
+    K: Clone + Eq + Hash + Ord,
+    V: PartialEq,
+{
+    let changed = after
+        .iter()
+        .filter(|(key, value)| before.get(*key) != Some(*value));
+    let removed = before.keys().filter(|key| !after.contains_key(*key));
+    changed
+        .map(|(key, _)| key)
+        .chain(removed)
+        .cloned()
+        .collect()
 }
 
 #[cfg(test)]

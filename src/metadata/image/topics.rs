@@ -171,6 +171,17 @@ impl Topics {
     }
 }
 
+impl Topic {
+    /// The partitions whose registrations differ from those of an earlier image.
+    pub(crate) fn changed_partitions(&self, before: &Self) -> Vec<i32> {
+        let is_changed = |(index, partition): &(&i32, &Arc<Partition>)| {
+            before.partitions.get(index) != Some(*partition)
+        };
+        let changed = self.partitions.iter().filter(is_changed);
+        changed.map(|(index, _)| *index).collect()
+    }
+}
+
 impl Partition {
     pub(crate) fn from_record(record: &PartitionRecord) -> Result<Self, ReplayError> {
         // Records written before KIP-858 contain no log directories.

@@ -1,0 +1,814 @@
+//! Every handler asks what the client may do, and refuses it as Kafka does.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use kafka_protocol::messages::alter_configs_request::AlterConfigsResource;
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use kafka_protocol::messages::alter_replica_log_dirs_request::{
+    AlterReplicaLogDir, AlterReplicaLogDirTopic,
+};
+use kafka_protocol::messages::create_acls_request::AclCreation;
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
+use kafka_protocol::messages::delete_records_request::{
+    DeleteRecordsPartition, DeleteRecordsTopic,
+};
+use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::describe_producers_request::TopicRequest as ProducersOfTopic;
+use kafka_protocol::messages::describe_topic_partitions_request::TopicRequest as DescribedTopic;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
+use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource as ChangedResource;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::offset_delete_request::{
+    OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
+};
+use kafka_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopics,
+};
+use kafka_protocol::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::*;
+use kafka_protocol::protocol::{Decodable, HeaderVersion, Request, StrBytes};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use super::controller::ActiveController;
+use super::fetch_session::FetchSessionCache;
+use super::*;
+use crate::base::{DirectoryId, TopicId, Uuid};
+use crate::client::{ControllerRoute, NodeConnector};
+use crate::controller::Controller;
+use crate::controller::testkit::test_settings;
+use crate::coordinator::testkit::{NODE_ID, TestGroupNode, new_topic_records, topic_id};
+use crate::coordinator::txn::requests::InitProducer;
+use crate::machine::{Now, driver};
+use crate::metadata::image::features::GROUP_VERSION;
+use crate::metadata::record::FeatureLevelRecord;
+use crate::metadata::record::tests::decode_hex;
+use crate::os::clock;
+use crate::os::disk::{Disk, TempDir};
+use crate::os::tasks::Tasks;
+use crate::protocol::chunk::Chunk;
+use crate::protocol::error::ErrorCode::{
+    self, ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed,
+    TransactionalIdAuthorizationFailed,
+};
+use crate::quorum::{self, PublishedImage, Quorum};
+use crate::security::acl::{Operation, Resource};
+use crate::security::authorizer::Authorizer;
+use crate::security::quota::{Quotas, ReadPause};
+
+/// The APIs whose handlers ask for no permission in Kafka either, with the reason.
+const ASK_NOTHING: &[(&str, &str)] = &[
+    ("SaslHandshakeRequest", "clients send it to authenticate"),
+    (
+        "ApiVersionsRequest",
+        "clients send it before they authenticate",
+    ),
+    ("SaslAuthenticateRequest", "clients send it to authenticate"),
+];
+
+/// An authorizer that allows only what it lists, and notes what it is asked.
+#[derive(Default)]
+struct Rules {
+    allowed: Vec<&'static str>,
+    asked: Mutex<Vec<String>>,
+}
+
+impl Authorizer for Rules {
+    fn allows(
+        &self,
+        principal: &Principal,
+        host: IpAddr,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> bool {
+        assert_eq!(principal, &Principal::ANONYMOUS);
+        assert_eq!(host, Ipv4Addr::LOCALHOST);
+        let resource = match resource {
+            Resource::Topic(name) => format!("topic {name}"),
+            Resource::AnyTopic => "any topic".into(),
+            Resource::Group(id) => format!("group {id}"),
+            Resource::Cluster => "cluster".into(),
+            Resource::TransactionalId(id) => format!("transactional id {id}"),
+        };
+        let question = format!("{} {resource}", operation.name());
+        let is_allowed = self.allowed.contains(&&*question);
+        let mut asked = self.asked.lock();
+        if !asked.contains(&question) {
+            asked.push(question);
+        }
+        is_allowed
+    }
+}
+
+/// A broker with the topics `t` and `u`, and its controller.
+struct TestBroker {
+    rules: Arc<Rules>,
+    dispatcher: ApiDispatcher,
+    session: Arc<Session>,
+    controller: ApiDispatcher,
+    _parts: (TestGroupNode, Quorum, TempDir),
+}
+
+impl TestBroker {
+    /// Starts a broker whose clients may do only what `allowed` lists.
+    async fn new(allowed: &[&'static str]) -> Self {
+        let rules = Arc::new(Rules {
+            allowed: allowed.to_vec(),
+            asked: Mutex::default(),
+        });
+        Self::with(Some(rules), None).await
+    }
+
+    async fn with(rules: Option<Arc<Rules>>, quotas: Option<Arc<dyn Quotas>>) -> Self {
+        let mut node = TestGroupNode::start(&[]);
+        let level = FeatureLevelRecord {
+            name: GROUP_VERSION.into(),
+            feature_level: 1,
+        };
+        let mut records = vec![level.into()];
+        records.extend(new_topic_records("t", id_of_t(), 1));
+        records.extend(new_topic_records("u", topic_id(2), 1));
+        records.extend(new_topic_records("__transaction_state", topic_id(3), 1));
+        let (image, changes) = node.apply_metadata(&records);
+        node.replicas.apply_metadata_changes(&image, &changes);
+        let transactions = node.new_txn_coordinator();
+        let init = InitProducer {
+            transactional_id: "x".into(),
+            timeout_ms: 1000,
+            current: None,
+            unused_id: Some(crate::base::ProducerId(7)),
+        };
+        transactions.send("x", init).await.unwrap().unwrap();
+        let published = PublishedImage {
+            image,
+            end_offset: i64::MAX,
+        };
+        let dir = TempDir::new();
+        let settings =
+            quorum::Settings::single_voter(NODE_ID, DirectoryId(Uuid::ONE), dir.path().into());
+        let quorum = Quorum::start(settings, Disk, &Tasks::new(), None)
+            .await
+            .unwrap();
+        let common = Arc::new(NodeServices {
+            node_id: NODE_ID,
+            cluster_id: "test".into(),
+            options: node.options.clone(),
+            tls: Default::default(),
+            listeners_without_host: Vec::new(),
+            metadata: watch::channel(published).1,
+            quorum: quorum.clone(),
+            shutdown: Tasks::new(),
+            authorizer: rules.clone().map(|rules| rules as Arc<dyn Authorizer>),
+            quotas,
+        });
+        let controller = Arc::new(ControllerServices {
+            node: common.clone(),
+            active: start_controller(&quorum).await,
+            applied: common.metadata.clone(),
+        });
+        let route = ControllerRoute {
+            node_id: NODE_ID,
+            location: quorum.location(),
+            connector: NodeConnector::new("CONTROLLER", None),
+            local: Some(Arc::new(LocalDispatcher::new(
+                controller.clone(),
+                "CONTROLLER",
+            ))),
+        };
+        let services = BrokerServices {
+            node: common,
+            broker_epoch: 0,
+            controller: route.channel(),
+            replicas: node.replicas.clone(),
+            groups: node.groups.clone(),
+            transactions,
+            producer_ids: Default::default(),
+            fetch_sessions: FetchSessionCache::new(10),
+            reachability: Default::default(),
+        };
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 9092));
+        Self {
+            rules: rules.unwrap_or_default(),
+            dispatcher: ApiDispatcher::Broker(Arc::new(services)),
+            controller: ApiDispatcher::Controller(controller),
+            session: Arc::new(Session {
+                listener: "PLAINTEXT".into(),
+                kind: ListenerKind::Broker,
+                peer: address,
+                local: address,
+                principal: Principal::ANONYMOUS,
+                read_pause: ReadPause::default(),
+                end: Default::default(),
+            }),
+            _parts: (node, quorum, dir),
+        }
+    }
+
+    /// Sends a request in the latest version that this broker supports.
+    async fn send<R: Request>(&self, request: &R) -> R::Response {
+        let api = find_api(R::KEY).unwrap();
+        self.send_version(request, api.max).await
+    }
+
+    async fn send_version<R: Request>(&self, request: &R, version: i16) -> R::Response {
+        let frame = request_frame(request, version);
+        let response = self.call(frame).await.expect("a response");
+        decode_response::<R>(response, version)
+    }
+
+    /// Returns the frame of the response; `None` if the connection is closed or gets none.
+    async fn call(&self, frame: Bytes) -> Option<Bytes> {
+        let api = find_api(frame.clone().get_i16()).unwrap();
+        let dispatcher = match api.handlers.broker {
+            Some(_) => &self.dispatcher,
+            None => &self.controller,
+        };
+        let chunks = match dispatcher.call(&self.session, frame).await {
+            Ok(EncodedReply::Now(chunks)) => chunks,
+            Ok(EncodedReply::Pending { response, .. }) => response.await.ok()?,
+            Ok(EncodedReply::NoResponse) | Err(_) => return None,
+        };
+        let mut frame = BytesMut::new();
+        for chunk in chunks {
+            match chunk {
+                Chunk::Bytes(bytes) => frame.extend_from_slice(&bytes),
+                Chunk::File(_) => panic!("no topic of this broker has records"),
+            }
+        }
+        Some(frame.freeze())
+    }
+
+    /// What handlers have asked since the last call of this function.
+    fn take_questions(&self) -> Vec<String> {
+        std::mem::take(&mut self.rules.asked.lock())
+    }
+}
+
+/// Starts a controller whose cluster has no brokers and no topics.
+async fn start_controller(quorum: &Quorum) -> ActiveController {
+    let epoch = quorum
+        .leadership()
+        .wait_for(|it| it.leader.is_some())
+        .await
+        .unwrap()
+        .epoch;
+    let (journal, image) = quorum.open_journal(epoch).unwrap();
+    let now = Now {
+        instant: clock::now(),
+        wall_ms: 0,
+        end_offset: 1,
+    };
+    let machine = Controller::new((*image).clone(), 0, test_settings(), now);
+    let handle = driver::spawn(
+        &Tasks::new(),
+        "controller",
+        Default::default(),
+        machine,
+        journal,
+        |effect, _: &_| match effect {},
+    );
+    ActiveController::new(watch::channel(Some(handle)).1)
+}
+
+fn request_frame<R: Request>(request: &R, version: i16) -> Bytes {
+    let mut frame = BytesMut::new();
+    frame.put_i16(R::KEY);
+    frame.put_i16(version);
+    frame.put_i32(7);
+    frame.put_i16(-1);
+    if R::header_version(version) >= 2 {
+        frame.put_u8(0);
+    }
+    request.encode(&mut frame, version).unwrap();
+    frame.freeze()
+}
+
+fn decode_response<R: Request>(mut frame: Bytes, version: i16) -> R::Response {
+    let is_flexible = R::Response::header_version(version) >= 1;
+    frame.advance(4 + 4 + usize::from(is_flexible));
+    R::Response::decode(&mut frame, version).unwrap()
+}
+
+/// The errors in all fields for error codes, without repetitions.
+fn error_codes(response: &str) -> Vec<i16> {
+    let fields = response.split("error_code: ").skip(1);
+    let number = |field: &str| field.split([',', ' ', '}']).next().unwrap().parse();
+    let mut codes: Vec<i16> = fields.map(|field| number(field).unwrap()).collect();
+    codes.retain(|code| *code != 0);
+    codes.dedup();
+    codes
+}
+
+/// A request to one API, with the permissions that Kafka's handler needs for it.
+struct Case {
+    key: i16,
+    frame: fn() -> Bytes,
+    /// Decodes a response of a version and formats it with its field names.
+    format_response: fn(Bytes, i16) -> String,
+    /// What the handler asks if everything is refused, in this order.
+    asked: &'static [&'static str],
+    refused_with: &'static [ErrorCode],
+    /// Permissions that suffice for the request.
+    needed: &'static [&'static str],
+}
+
+macro_rules! cases {
+    ($($request:ident: $create:expr;
+       [$($asked:literal),+] => [$($code:ident),*] $(needs [$($needed:literal),+])?;)+) => {
+        [$(Case {
+            key: <$request as Request>::KEY,
+            frame: || {
+                let request: $request = $create;
+                request_frame(&request, latest_version::<$request>())
+            },
+            format_response: |frame, version| {
+                format!("{:?}", decode_response::<$request>(frame, version))
+            },
+            asked: &[$($asked),+],
+            refused_with: &[$($code),*],
+            needed: needed!([$($asked),+] $([$($needed),+])?),
+        }),+]
+    };
+}
+
+macro_rules! needed {
+    ([$first:literal $(, $other:literal)*]) => {
+        &[$first]
+    };
+    ([$($asked:literal),+] [$($needed:literal),+]) => {
+        &[$($needed),+]
+    };
+}
+
+fn latest_version<R: Request>() -> i16 {
+    find_api(R::KEY).unwrap().max
+}
+
+fn text(text: &'static str) -> StrBytes {
+    StrBytes::from_static_str(text)
+}
+
+fn topic() -> TopicName {
+    TopicName(text("t"))
+}
+
+/// The id of the topic `t` in the requests that Kafka refused.
+fn id_of_t() -> TopicId {
+    TopicId("Fdnx9WPQT7S2b8edNgxTaA".parse().unwrap())
+}
+
+fn group() -> GroupId {
+    GroupId(text("g"))
+}
+
+const TOPIC_TYPE: i8 = 2;
+
+fn cases() -> impl IntoIterator<Item = Case> {
+    cases! {
+        ProduceRequest: ProduceRequest::default()
+            .with_acks(1)
+            .with_topic_data(vec![TopicProduceData::default()
+                .with_topic_id(id_of_t().0.into())
+                .with_partition_data(vec![PartitionProduceData::default()])]);
+            ["WRITE topic t"] => [TopicAuthorizationFailed];
+        FetchRequest: FetchRequest::default()
+            .with_topics(vec![FetchTopic::default()
+                .with_topic_id(id_of_t().0.into())
+                .with_partitions(vec![FetchPartition::default()])]);
+            ["READ topic t"] => [TopicAuthorizationFailed];
+        ListOffsetsRequest: ListOffsetsRequest::default()
+            .with_replica_id(BrokerId(-1))
+            .with_topics(vec![ListOffsetsTopic::default()
+                .with_name(topic())
+                .with_partitions(vec![ListOffsetsPartition::default()])]);
+            ["DESCRIBE topic t"] => [TopicAuthorizationFailed];
+        MetadataRequest: MetadataRequest::default()
+            .with_topics(Some(vec![MetadataRequestTopic::default().with_name(Some(topic()))]));
+            ["DESCRIBE topic t"] => [TopicAuthorizationFailed];
+        OffsetCommitRequest: OffsetCommitRequest::default()
+            .with_group_id(group())
+            .with_topics(vec![OffsetCommitRequestTopic::default()
+                .with_name(topic())
+                .with_partitions(vec![OffsetCommitRequestPartition::default()])]);
+            ["READ group g"] => [GroupAuthorizationFailed]
+            needs ["READ group g", "READ topic t"];
+        OffsetFetchRequest: OffsetFetchRequest::default()
+            .with_groups(vec![OffsetFetchRequestGroup::default()
+                .with_group_id(group())
+                .with_topics(Some(vec![OffsetFetchRequestTopics::default()
+                    .with_name(topic())
+                    .with_partition_indexes(vec![0])]))]);
+            ["DESCRIBE group g"] => [GroupAuthorizationFailed]
+            needs ["DESCRIBE group g", "DESCRIBE topic t"];
+        FindCoordinatorRequest: FindCoordinatorRequest::default()
+            .with_coordinator_keys(vec![text("g")]);
+            ["DESCRIBE group g"] => [GroupAuthorizationFailed];
+        JoinGroupRequest: JoinGroupRequest::default().with_group_id(group());
+            ["READ group g"] => [GroupAuthorizationFailed];
+        HeartbeatRequest: HeartbeatRequest::default().with_group_id(group());
+            ["READ group g"] => [GroupAuthorizationFailed];
+        LeaveGroupRequest: LeaveGroupRequest::default().with_group_id(group());
+            ["READ group g"] => [GroupAuthorizationFailed];
+        SyncGroupRequest: SyncGroupRequest::default()
+            .with_group_id(group())
+            .with_protocol_type(Some(text("consumer")))
+            .with_protocol_name(Some(text("range")));
+            ["READ group g"] => [GroupAuthorizationFailed];
+        DescribeGroupsRequest: DescribeGroupsRequest::default().with_groups(vec![group()]);
+            ["DESCRIBE group g"] => [GroupAuthorizationFailed];
+        ListGroupsRequest: ListGroupsRequest::default();
+            ["DESCRIBE cluster"] => [];
+        CreateTopicsRequest: CreateTopicsRequest::default()
+            .with_timeout_ms(1)
+            .with_topics(vec![CreatableTopic::default().with_name(TopicName(text("new")))]);
+            ["CREATE cluster", "CREATE topic new"] => [TopicAuthorizationFailed];
+        DeleteTopicsRequest: DeleteTopicsRequest::default()
+            .with_timeout_ms(1)
+            .with_topics(vec![DeleteTopicState::default().with_name(Some(topic()))]);
+            ["DELETE cluster", "DESCRIBE topic t", "DELETE topic t"] => [TopicAuthorizationFailed];
+        DeleteRecordsRequest: DeleteRecordsRequest::default()
+            .with_topics(vec![DeleteRecordsTopic::default()
+                .with_name(topic())
+                .with_partitions(vec![DeleteRecordsPartition::default()])]);
+            ["DELETE topic t"] => [TopicAuthorizationFailed];
+        InitProducerIdRequest: InitProducerIdRequest::default().with_transactional_id(None);
+            ["IDEMPOTENT_WRITE cluster", "WRITE any topic"] => [ClusterAuthorizationFailed];
+        OffsetForLeaderEpochRequest: OffsetForLeaderEpochRequest::default()
+            .with_topics(vec![OffsetForLeaderTopic::default()
+                .with_topic(topic())
+                .with_partitions(vec![OffsetForLeaderPartition::default()])]);
+            ["CLUSTER_ACTION cluster", "DESCRIBE topic t"] => [TopicAuthorizationFailed];
+        DescribeAclsRequest: DescribeAclsRequest::default();
+            ["DESCRIBE cluster"] => [ClusterAuthorizationFailed];
+        CreateAclsRequest: CreateAclsRequest::default()
+            .with_creations(vec![AclCreation::default()]);
+            ["ALTER cluster"] => [ClusterAuthorizationFailed];
+        DeleteAclsRequest: DeleteAclsRequest::default()
+            .with_filters(vec![DeleteAclsFilter::default()]);
+            ["ALTER cluster"] => [ClusterAuthorizationFailed];
+        DescribeConfigsRequest: DescribeConfigsRequest::default()
+            .with_resources(vec![DescribeConfigsResource::default()
+                .with_resource_type(TOPIC_TYPE)
+                .with_resource_name(text("t"))]);
+            ["DESCRIBE_CONFIGS topic t"] => [TopicAuthorizationFailed];
+        AlterConfigsRequest: AlterConfigsRequest::default()
+            .with_resources(vec![AlterConfigsResource::default()
+                .with_resource_type(TOPIC_TYPE)
+                .with_resource_name(text("t"))]);
+            ["ALTER_CONFIGS topic t"] => [TopicAuthorizationFailed];
+        AlterReplicaLogDirsRequest: AlterReplicaLogDirsRequest::default()
+            .with_dirs(vec![AlterReplicaLogDir::default()
+                .with_topics(vec![AlterReplicaLogDirTopic::default()
+                    .with_name(topic())
+                    .with_partitions(vec![0])])]);
+            ["ALTER cluster"] => [ClusterAuthorizationFailed];
+        DescribeLogDirsRequest: DescribeLogDirsRequest::default();
+            ["DESCRIBE cluster"] => [ClusterAuthorizationFailed];
+        CreatePartitionsRequest: CreatePartitionsRequest::default()
+            .with_timeout_ms(1)
+            .with_topics(vec![CreatePartitionsTopic::default().with_name(topic())]);
+            ["ALTER topic t"] => [TopicAuthorizationFailed];
+        DeleteGroupsRequest: DeleteGroupsRequest::default().with_groups_names(vec![group()]);
+            ["DELETE group g"] => [GroupAuthorizationFailed];
+        ElectLeadersRequest: ElectLeadersRequest::default().with_timeout_ms(1);
+            ["ALTER cluster"] => [ClusterAuthorizationFailed];
+        IncrementalAlterConfigsRequest: IncrementalAlterConfigsRequest::default()
+            .with_resources(vec![ChangedResource::default()
+                .with_resource_type(TOPIC_TYPE)
+                .with_resource_name(text("t"))]);
+            ["ALTER_CONFIGS topic t"] => [TopicAuthorizationFailed];
+        AlterPartitionReassignmentsRequest: AlterPartitionReassignmentsRequest::default()
+            .with_timeout_ms(1)
+            .with_topics(vec![ReassignableTopic::default()
+                .with_name(topic())
+                .with_partitions(vec![ReassignablePartition::default()])]);
+            ["ALTER cluster"] => [ClusterAuthorizationFailed];
+        ListPartitionReassignmentsRequest: ListPartitionReassignmentsRequest::default();
+            ["DESCRIBE cluster"] => [ClusterAuthorizationFailed];
+        OffsetDeleteRequest: OffsetDeleteRequest::default()
+            .with_group_id(group())
+            .with_topics(vec![OffsetDeleteRequestTopic::default()
+                .with_name(topic())
+                .with_partitions(vec![OffsetDeleteRequestPartition::default()])]);
+            ["DELETE group g"] => [GroupAuthorizationFailed]
+            needs ["DELETE group g", "READ topic t"];
+        DescribeClientQuotasRequest: DescribeClientQuotasRequest::default();
+            ["DESCRIBE_CONFIGS cluster"] => [ClusterAuthorizationFailed];
+        DescribeUserScramCredentialsRequest: DescribeUserScramCredentialsRequest::default();
+            ["DESCRIBE cluster"] => [ClusterAuthorizationFailed];
+        DescribeQuorumRequest: DescribeQuorumRequest::default();
+            ["DESCRIBE cluster"] => [ClusterAuthorizationFailed];
+        UpdateFeaturesRequest: UpdateFeaturesRequest::default();
+            ["ALTER cluster"] => [ClusterAuthorizationFailed];
+        DescribeClusterRequest: DescribeClusterRequest::default()
+            .with_endpoint_type(1)
+            .with_include_cluster_authorized_operations(true);
+            ["DESCRIBE cluster"] => [];
+        DescribeProducersRequest: DescribeProducersRequest::default()
+            .with_topics(vec![ProducersOfTopic::default()
+                .with_name(topic())
+                .with_partition_indexes(vec![0])]);
+            ["READ topic t"] => [TopicAuthorizationFailed];
+        UnregisterBrokerRequest: UnregisterBrokerRequest::default();
+            ["ALTER cluster"] => [ClusterAuthorizationFailed];
+        AllocateProducerIdsRequest: AllocateProducerIdsRequest::default();
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        AlterPartitionRequest: AlterPartitionRequest::default();
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        AssignReplicasToDirsRequest: AssignReplicasToDirsRequest::default();
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        BrokerHeartbeatRequest: BrokerHeartbeatRequest::default();
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        BrokerRegistrationRequest: BrokerRegistrationRequest::default();
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        ControllerRegistrationRequest: ControllerRegistrationRequest::default();
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        FetchSnapshotRequest: FetchSnapshotRequest::default();
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        EnvelopeRequest: EnvelopeRequest::default();
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        VoterMessageRequest: VoterMessageRequest::default();
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        AddPartitionsToTxnRequest: AddPartitionsToTxnRequest::default();
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        AddOffsetsToTxnRequest: AddOffsetsToTxnRequest::default()
+            .with_transactional_id(text("x").into())
+            .with_group_id(group());
+            ["WRITE transactional id x"] => [TransactionalIdAuthorizationFailed]
+            needs ["WRITE transactional id x", "READ group g"];
+        EndTxnRequest: EndTxnRequest::default().with_transactional_id(text("x").into());
+            ["WRITE transactional id x"] => [TransactionalIdAuthorizationFailed];
+        WriteTxnMarkersRequest: WriteTxnMarkersRequest::default()
+            .with_markers(vec![write_txn_markers_request::WritableTxnMarker::default()
+                .with_topics(vec![write_txn_markers_request::WritableTxnMarkerTopic::default()
+                    .with_name(topic())
+                    .with_partition_indexes(vec![0])])]);
+            ["ALTER cluster", "CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        TxnOffsetCommitRequest: TxnOffsetCommitRequest::default()
+            .with_transactional_id(text("x").into())
+            .with_group_id(group())
+            .with_topics(vec![txn_offset_commit_request::TxnOffsetCommitRequestTopic::default()
+                .with_name(topic())
+                .with_partitions(vec![Default::default()])]);
+            ["WRITE transactional id x"] => [TransactionalIdAuthorizationFailed]
+            needs ["WRITE transactional id x", "READ group g", "READ topic t"];
+        DescribeTransactionsRequest: DescribeTransactionsRequest::default()
+            .with_transactional_ids(vec![text("x").into()]);
+            ["DESCRIBE transactional id x"] => [TransactionalIdAuthorizationFailed];
+        ListTransactionsRequest: ListTransactionsRequest::default();
+            ["DESCRIBE transactional id x"] => [];
+        ConsumerGroupHeartbeatRequest: ConsumerGroupHeartbeatRequest::default()
+            .with_group_id(group())
+            .with_subscribed_topic_names(Some(vec![topic()]));
+            ["READ group g"] => [GroupAuthorizationFailed]
+            needs ["READ group g", "DESCRIBE topic t"];
+        ConsumerGroupDescribeRequest: ConsumerGroupDescribeRequest::default()
+            .with_group_ids(vec![group()]);
+            ["DESCRIBE group g"] => [GroupAuthorizationFailed];
+        ListConfigResourcesRequest: ListConfigResourcesRequest::default();
+            ["DESCRIBE_CONFIGS cluster"] => [ClusterAuthorizationFailed];
+        DescribeTopicPartitionsRequest: DescribeTopicPartitionsRequest::default()
+            .with_topics(vec![DescribedTopic::default().with_name(topic())])
+            .with_response_partition_limit(1);
+            ["DESCRIBE topic t"] => [TopicAuthorizationFailed];
+    }
+}
+
+#[tokio::test]
+async fn every_handler_asks_and_refuses() {
+    let broker = TestBroker::new(&[]).await;
+    let mut cases: Vec<Case> = cases().into_iter().collect();
+    for api in APIS {
+        let Some(at) = cases.iter().position(|case| case.key == api.key) else {
+            let asks_nothing = ASK_NOTHING
+                .iter()
+                .any(|(name, _)| *name == api.request_type);
+            let name = api.name();
+            assert!(
+                asks_nothing,
+                "{name}: add a request and the permissions that it needs"
+            );
+            continue;
+        };
+        let case = cases.swap_remove(at);
+        let latest = api.max;
+        let response = broker.call((case.frame)()).await.expect("a response");
+        assert_eq!(broker.take_questions(), case.asked, "{}", api.name());
+        let codes = case.refused_with.iter().map(|code| code.code());
+        let codes: Vec<i16> = codes.collect();
+        assert_eq!(
+            error_codes(&(case.format_response)(response, latest)),
+            codes,
+            "{}",
+            api.name()
+        );
+    }
+    assert!(cases.is_empty(), "requests to APIs that are not served");
+}
+
+#[tokio::test]
+async fn the_listed_permissions_suffice() {
+    let refusals = [
+        TopicAuthorizationFailed,
+        GroupAuthorizationFailed,
+        ClusterAuthorizationFailed,
+        TransactionalIdAuthorizationFailed,
+    ];
+    for case in cases() {
+        let api = find_api(case.key).unwrap();
+        let (name, latest) = (api.name(), api.max);
+        let broker = TestBroker::new(case.needed).await;
+        let response = broker.call((case.frame)()).await.expect("a response");
+        let codes = error_codes(&(case.format_response)(response, latest));
+        let is_refused = refusals.iter().any(|code| codes.contains(&code.code()));
+        assert!(!is_refused, "{name}: {codes:?}");
+    }
+}
+
+/// Requests and how Kafka refuses them, printed by `testdata/Refusals.java`.
+const KAFKA_REFUSALS: &str = include_str!("testdata/kafka-4.1.2-refusals.txt");
+
+/// Removes the fields of the Java object that Kafka's message contains.
+fn without_java_object(response: &str) -> String {
+    let mut parts = response.split("Request Request(");
+    let first = parts.next().unwrap().to_owned();
+    parts.fold(first, |text, part| {
+        let (_, rest) = part.split_once(" needs ").unwrap();
+        text + "Request needs " + rest
+    })
+}
+
+#[tokio::test]
+async fn refusals_equal_those_of_kafka() {
+    let broker = TestBroker::new(&["CLUSTER_ACTION cluster"]).await;
+    let cases: Vec<Case> = cases().into_iter().collect();
+    for line in KAFKA_REFUSALS.lines() {
+        let fields: Vec<&str> = line.split(' ').collect();
+        let (key, version): (i16, i16) = (fields[0].parse().unwrap(), fields[1].parse().unwrap());
+        let frame = |hex: &str| Bytes::from(decode_hex(hex));
+        let case = cases.iter().find(|case| case.key == key).unwrap();
+        let response = broker.call(frame(fields[2])).await.expect("a response");
+        let ours = (case.format_response)(response, version);
+        // The responses in the file have no frame size.
+        let kafkas = [&[0; 4], &frame(fields[3])[..]].concat();
+        let kafkas = without_java_object(&(case.format_response)(kafkas.into(), version));
+        let name = find_api(key).unwrap().name();
+        assert_eq!(ours, kafkas, "{name} v{version}");
+    }
+}
+
+fn topic_names(topics: &[metadata_response::MetadataResponseTopic]) -> Vec<&str> {
+    let names = topics.iter().flat_map(|topic| &topic.name);
+    names.map(|name| name.as_str()).collect()
+}
+
+#[tokio::test]
+async fn hidden_topics_are_omitted_from_all_and_refused_by_name() {
+    let broker = TestBroker::new(&["DESCRIBE topic t"]).await;
+    let all = MetadataRequest::default().with_topics(None);
+    assert_eq!(topic_names(&broker.send(&all).await.topics), ["t"]);
+    let all = DescribeTopicPartitionsRequest::default().with_response_partition_limit(9);
+    let described = broker.send(&all).await.topics;
+    let [topic] = &described[..] else {
+        panic!("{described:?}");
+    };
+    assert_eq!(topic.name, Some(self::topic()));
+    assert_eq!(topic.topic_authorized_operations, Operation::Describe.bit());
+
+    let hidden = MetadataRequestTopic::default().with_name(Some(TopicName(text("u"))));
+    let by_id = MetadataRequestTopic::default()
+        .with_name(None)
+        .with_topic_id(topic_id(2).0.into());
+    for (requested, name) in [(hidden, Some(TopicName(text("u")))), (by_id, None)] {
+        let id = requested.topic_id;
+        let request = MetadataRequest::default().with_topics(Some(vec![requested]));
+        let topics = broker.send(&request).await.topics;
+        assert_eq!(topics[0].error_code, TopicAuthorizationFailed.code());
+        assert_eq!((&topics[0].name, topics[0].topic_id), (&name, id));
+        assert!(topics[0].partitions.is_empty());
+    }
+}
+
+#[tokio::test]
+async fn a_missing_topic_is_created_only_for_clients_that_may_create_it() {
+    let broker = TestBroker::new(&["DESCRIBE topic new"]).await;
+    let new = MetadataRequestTopic::default().with_name(Some(TopicName(text("new"))));
+    let request = MetadataRequest::default().with_topics(Some(vec![new]));
+    let topics = broker.send(&request).await.topics;
+    assert_eq!(topics[0].error_code, TopicAuthorizationFailed.code());
+    let asked = ["DESCRIBE topic new", "CREATE cluster", "CREATE topic new"];
+    assert_eq!(broker.take_questions(), asked);
+}
+
+#[tokio::test]
+async fn a_topic_that_may_not_be_deleted_keeps_its_name_secret() {
+    for (allowed, name) in [(&[][..], None), (&["DESCRIBE topic t"], Some(topic()))] {
+        let broker = TestBroker::new(allowed).await;
+        let state = DeleteTopicState::default()
+            .with_name(None)
+            .with_topic_id(id_of_t().0.into());
+        let request = DeleteTopicsRequest::default()
+            .with_timeout_ms(1)
+            .with_topics(vec![state]);
+        let result = broker.send(&request).await.responses.remove(0);
+        assert_eq!(result.error_code, TopicAuthorizationFailed.code());
+        assert_eq!(result.name, name);
+    }
+}
+
+#[tokio::test]
+async fn followers_need_permission_for_the_cluster() {
+    let broker = TestBroker::new(&["READ topic t"]).await;
+    let follower = ReplicaState::default().with_replica_id(BrokerId(2));
+    let fetched = FetchTopic::default()
+        .with_topic_id(id_of_t().0.into())
+        .with_partitions(vec![FetchPartition::default()]);
+    let request = FetchRequest::default()
+        .with_replica_state(follower)
+        .with_topics(vec![fetched]);
+    let partition = &broker.send(&request).await.responses[0].partitions[0];
+    assert_eq!(partition.error_code, TopicAuthorizationFailed.code());
+    assert_eq!(broker.take_questions(), ["CLUSTER_ACTION cluster"]);
+}
+
+#[tokio::test]
+async fn transactional_ids_need_a_permission() {
+    let broker = TestBroker::new(&[]).await;
+    let init = InitProducerIdRequest::default().with_transactional_id(Some(text("x").into()));
+    let refused = TransactionalIdAuthorizationFailed.code();
+    assert_eq!(broker.send(&init).await.error_code, refused);
+    let find = FindCoordinatorRequest::default()
+        .with_key_type(1)
+        .with_coordinator_keys(vec![text("x")]);
+    assert_eq!(broker.send(&find).await.coordinators[0].error_code, refused);
+    let asked = ["WRITE transactional id x", "DESCRIBE transactional id x"];
+    assert_eq!(broker.take_questions(), asked);
+}
+
+/// The numbers are those of Kafka 4.1 without an authorizer.
+#[tokio::test]
+async fn without_an_authorizer_clients_may_do_everything() {
+    let broker = TestBroker::with(None, None).await;
+    let cluster = DescribeClusterRequest::default()
+        .with_endpoint_type(1)
+        .with_include_cluster_authorized_operations(true);
+    let cluster = broker.send(&cluster).await.cluster_authorized_operations;
+    let topics = MetadataRequest::default()
+        .with_topics(None)
+        .with_include_topic_authorized_operations(true);
+    let topic = broker.send(&topics).await.topics[0].topic_authorized_operations;
+    assert_eq!((cluster, topic), (8096, 3576));
+}
+
+/// Quotas that every client exceeds by 200 ms.
+struct Exceeded;
+
+impl Quotas for Exceeded {
+    fn throttle_time_ms(&self, _: &Session, _: Option<&str>) -> u32 {
+        200
+    }
+}
+
+#[tokio::test]
+async fn throttled_clients_learn_their_throttle_time() {
+    let broker = TestBroker::with(Some(Arc::default()), Some(Arc::new(Exceeded))).await;
+    let pause = || broker.session.read_pause.take().as_millis();
+    for case in cases() {
+        let api = find_api(case.key).unwrap();
+        let (name, latest) = (api.name(), api.max);
+        let response = broker.call((case.frame)()).await.expect("a response");
+        let response = (case.format_response)(response, latest);
+        let has_field = response.contains("throttle_time_ms: ");
+        let without_field = [
+            "DescribeQuorum",
+            "Envelope",
+            "VoterMessage",
+            "WriteTxnMarkers",
+        ];
+        assert_eq!(has_field, !without_field.contains(&name), "{name}");
+        assert_eq!(
+            response.contains("throttle_time_ms: 200,"),
+            has_field,
+            "{name}"
+        );
+        assert_eq!(pause(), 200, "{name}");
+    }
+    let without_response = ProduceRequest::default().with_acks(0);
+    let frame = request_frame(&without_response, 13);
+    assert!(broker.call(frame).await.is_none());
+    assert_eq!(pause(), 200);
+}

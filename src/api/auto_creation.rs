@@ -1,0 +1,139 @@
+//! Creates the topics that clients ask for, and the internal topics of coordinators
+//! (DefaultAutoTopicCreationManager).
+
+use std::time::Duration;
+
+use kafka_protocol::messages::CreateTopicsRequest;
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::protocol::{Message, StrBytes};
+use tracing::info;
+
+use super::context::RequestContext;
+use super::text::topic_name;
+use crate::config::BrokerConfig;
+use crate::metadata::names;
+use crate::protocol::error::ErrorCode;
+
+/// The longest time in milliseconds that the request of a client waits for the creation.
+const TIMEOUT_MS: u16 = 3000;
+const TIMEOUT: Duration = Duration::from_millis(TIMEOUT_MS as u64);
+
+/// Creates missing topics and waits until this broker knows them. Errors are only logged, since the
+/// client retries.
+pub(super) async fn create_topics(ctx: &RequestContext, names: &[&str]) {
+    // Waiting for an election would delay the later requests of the connection.
+    if names.is_empty() || !ctx.broker.controller.has_controller() {
+        return;
+    }
+    let _ = tokio::time::timeout(TIMEOUT, Box::pin(create_and_wait(ctx, names))).await;
+}
+
+async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
+    let options = ctx.node.options.current();
+    // The brokers of a larger cluster may not all have started yet.
+    let replicas_max = match ctx.node.quorum.is_only_voter() {
+        true => ctx.image().alive_brokers().count(),
+        false => usize::MAX,
+    };
+    let topics = names
+        .iter()
+        .map(|name| new_topic(&options.config, replicas_max, name));
+    let request = CreateTopicsRequest::default()
+        .with_topics(topics.collect())
+        .with_timeout_ms(TIMEOUT_MS.into());
+    // A client needs no permission for the creation of its coordinator's topic.
+    let mut results = match names.iter().all(|name| names::is_internal_topic(name)) {
+        true => {
+            ctx.broker
+                .controller
+                .call(&request, TIMEOUT)
+                .await
+                .ok()?
+                .topics
+        }
+        false => {
+            ctx.forward(&request, CreateTopicsRequest::VERSIONS.max)
+                .await
+                .ok()?
+                .topics
+        }
+    };
+    results.retain(|result| match ErrorCode::check(result.error_code) {
+        Ok(()) | Err(ErrorCode::TopicAlreadyExists) => names::is_internal_topic(&result.name),
+        Err(code) => {
+            let (topic, reason) = (result.name.as_str(), result.error_message.as_deref());
+            info!(
+                topic,
+                error = code.name(),
+                reason,
+                "cannot create a topic automatically"
+            );
+            false
+        }
+    });
+    let mut metadata = ctx.node.metadata.clone();
+    let known = metadata.wait_for(|it| {
+        results
+            .iter()
+            .all(|topic| it.image.topics.topic_by_name(&topic.name).is_some())
+    });
+    known.await.ok().map(drop)
+}
+
+/// Returns the partitions, replicas and options of a topic. If the replication factor of an internal
+/// topic is not configured, Kafka's default is reduced to `replicas_max`.
+fn new_topic(config: &BrokerConfig, replicas_max: usize, name: &str) -> CreatableTopic {
+    let replicas = |option: &str, factor: i16| {
+        let most = i16::try_from(replicas_max).unwrap_or(i16::MAX).max(1);
+        match config.given.contains_key(option) {
+            true => factor,
+            false => factor.min(most),
+        }
+    };
+    let (num_partitions, replication_factor, configs) = match name {
+        names::GROUP_METADATA_TOPIC => {
+            let factor = config.offsets_topic_replication_factor;
+            let segment_bytes = config.offsets_topic_segment_bytes.to_string();
+            let configs = vec![
+                ("cleanup.policy", "compact".to_owned()),
+                ("compression.type", "producer".to_owned()),
+                ("segment.bytes", segment_bytes),
+            ];
+            let factor = replicas("offsets.topic.replication.factor", factor);
+            (config.offsets_topic_num_partitions, factor, configs)
+        }
+        names::TRANSACTION_STATE_TOPIC => {
+            let factor = config.transaction_state_log_replication_factor;
+            let min_isr = config.transaction_state_log_min_isr.to_string();
+            let segment_bytes = config.transaction_state_log_segment_bytes.to_string();
+            let configs = vec![
+                ("cleanup.policy", "compact".to_owned()),
+                ("compression.type", "uncompressed".to_owned()),
+                ("unclean.leader.election.enable", "false".to_owned()),
+                ("min.insync.replicas", min_isr),
+                ("segment.bytes", segment_bytes),
+            ];
+            let factor = replicas("transaction.state.log.replication.factor", factor);
+            (config.transaction_state_log_num_partitions, factor, configs)
+        }
+        _ => (
+            config.num_partitions,
+            config
+                .default_replication_factor
+                .try_into()
+                .unwrap_or(i16::MAX),
+            Vec::new(),
+        ),
+    };
+    let configs = configs.into_iter();
+    let configs = configs.map(|(name, value)| {
+        CreatableTopicConfig::default()
+            .with_name(StrBytes::from_static_str(name))
+            .with_value(Some(value.into()))
+    });
+    CreatableTopic::default()
+        .with_name(topic_name(name))
+        .with_num_partitions(num_partitions)
+        .with_replication_factor(replication_factor)
+        .with_configs(configs.collect())
+}

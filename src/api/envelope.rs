@@ -1,0 +1,87 @@
+//! Envelope: version 0. The controller executes a request that a broker has forwarded, with the
+//! principal and the address of the broker's client (KIP-590).
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::{Buf, Bytes};
+use kafka_protocol::messages::{DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse};
+use tracing::warn;
+
+use super::controller::{ControllerContext, Origin};
+use super::serve::{Reply, response_bytes};
+use super::{call_controller, find_api};
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::header::RequestPrefix;
+use crate::protocol::{request, tags};
+use crate::security::principal::Principal;
+use crate::security::session::Session;
+
+pub(super) async fn open(
+    ctx: ControllerContext,
+    envelope: Arc<EnvelopeRequest>,
+) -> Result<Reply<EnvelopeResponse>, Refusal> {
+    ctx.authorize_node()?;
+    let principal = envelope
+        .request_principal
+        .clone()
+        .and_then(decode_principal);
+    let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
+    let host = decode_host(&envelope.client_host_address).ok_or(ErrorCode::InvalidRequest)?;
+    let prefix = RequestPrefix::parse(&envelope.request_data);
+    let api = prefix.and_then(|prefix| find_api(prefix.api_key));
+    if !api
+        .ok_or(ErrorCode::UnsupportedVersion)?
+        .handlers
+        .is_forwarded
+    {
+        return Err(ErrorCode::InvalidRequest.into());
+    }
+    let peer = SocketAddr::new(host, 0);
+    let session = Arc::new(Session {
+        principal,
+        peer,
+        ..Session::clone(&ctx.session)
+    });
+    let was_inactive = Arc::new(AtomicBool::new(false));
+    let origin = Origin::Forwarded {
+        was_inactive: was_inactive.clone(),
+    };
+    let reply = call_controller(
+        &ctx.controller,
+        &session,
+        origin,
+        envelope.request_data.clone(),
+    );
+    let response = response_bytes(reply).await.map_err(|cause| {
+        warn!(listener = %session.listener, %peer, cause, "a forwarded request has no response");
+        ErrorCode::UnsupportedVersion
+    })?;
+    if was_inactive.load(Ordering::Relaxed) {
+        return Err(ErrorCode::NotController.into());
+    }
+    let committed = ctx.node.quorum.high_watermark().borrow().to_be_bytes();
+    Ok(EnvelopeResponse::default()
+        .with_response_data(Some(response))
+        .with_unknown_tagged_field(
+            tags::COMMITTED_END_OFFSET,
+            Bytes::copy_from_slice(&committed),
+        )
+        .into())
+}
+
+fn decode_principal(mut bytes: Bytes) -> Option<Principal> {
+    let version = bytes.try_get_i16().ok()?;
+    let data: DefaultPrincipalData = request::decode(&bytes, version).ok()?;
+    Some(Principal::new(
+        data._type.to_string(),
+        data.name.to_string(),
+    ))
+}
+
+fn decode_host(bytes: &[u8]) -> Option<IpAddr> {
+    let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+    v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from))
+        .ok()
+}

@@ -1,0 +1,89 @@
+//! Forwards requests from a broker to the active controller, in an Envelope with the principal and
+//! the address of the client (KIP-590). `envelope.rs` is the controller's side.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use kafka_protocol::messages::{DefaultPrincipalData, EnvelopeRequest};
+use kafka_protocol::protocol::{Encodable, Request};
+use tracing::warn;
+
+use super::context::{RequestContext, wait_until_applied};
+use super::serve::Reply;
+use super::text::to_str_bytes;
+use crate::client::encoding::{decode_response, encode_request};
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::tags;
+use crate::security::principal::Principal;
+
+/// How long a request waits for an active controller, as in Kafka.
+const FORWARDING_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The handler of requests to which a broker adds nothing.
+pub(super) async fn forward<R: Request>(
+    ctx: RequestContext,
+    request: Arc<R>,
+) -> Result<Reply<R::Response>, Refusal> {
+    Ok(ctx.forward(&*request, ctx.version).await?.into())
+}
+
+impl RequestContext {
+    /// Lets the controller execute a request for the client. With controllers of Barnabas, this
+    /// broker has applied the changes when the response is returned.
+    pub(super) async fn forward<R: Request>(
+        &self,
+        request: &R,
+        version: i16,
+    ) -> Result<R::Response, Refusal> {
+        let mut bytes = BytesMut::new();
+        encode_request(request, version, 0, self.client_id.clone(), &mut bytes)
+            .map_err(|error| self.not_forwarded(&error))?;
+        let response = self.send_envelope(bytes.freeze()).await?;
+        decode_response::<R>(response, version, 0).map_err(|error| self.not_forwarded(&error))
+    }
+
+    async fn send_envelope(&self, request: Bytes) -> Result<Bytes, Refusal> {
+        let host = match self.session.peer.ip().to_canonical() {
+            IpAddr::V4(address) => address.octets().to_vec(),
+            IpAddr::V6(address) => address.octets().to_vec(),
+        };
+        let envelope = EnvelopeRequest::default()
+            .with_request_data(request)
+            .with_request_principal(encode_principal(&self.session.principal))
+            .with_client_host_address(host.into());
+        let response = tokio::select! {
+            biased;
+            response = self.broker.controller.call(&envelope, FORWARDING_TIMEOUT) => response.ok(),
+            () = self.node.shutdown.stopped(), if !self.node.quorum.is_only_voter() => None,
+        };
+        let response = response.ok_or(ErrorCode::RequestTimedOut)?;
+        ErrorCode::check(response.error_code).map_err(|code| self.not_forwarded(&code.name()))?;
+        let committed = response
+            .unknown_tagged_fields
+            .get(&tags::COMMITTED_END_OFFSET);
+        if let Some(end) = committed.and_then(|bytes| bytes.first_chunk()) {
+            // A broker that has lost the quorum applies nothing, and must still be able to stop.
+            let applied = wait_until_applied(&self.node.metadata, i64::from_be_bytes(*end));
+            self.node.shutdown.until_stopped(applied).await;
+        }
+        Ok(response.response_data.unwrap_or_default())
+    }
+
+    fn not_forwarded(&self, reason: &dyn std::fmt::Display) -> Refusal {
+        let (listener, peer) = (&self.session.listener, self.session.peer);
+        warn!(%listener, %peer, %reason, "a request cannot be forwarded to the controller");
+        ErrorCode::UnknownServerError.into()
+    }
+}
+
+/// Encodes a principal after the version of its format (DefaultKafkaPrincipalBuilder.serialize).
+fn encode_principal(principal: &Principal) -> Option<Bytes> {
+    let mut data = DefaultPrincipalData::default().with_name(to_str_bytes(principal.name()));
+    data._type = to_str_bytes(principal.kind());
+    let mut bytes = BytesMut::new();
+    bytes.put_i16(0);
+    data.encode(&mut bytes, 0).ok()?;
+    Some(bytes.freeze())
+}

@@ -1,0 +1,150 @@
+//! BrokerRegistration: versions 0-4. BrokerHeartbeat: versions 0-1. ControllerRegistration:
+//! version 0.
+//!
+//! - BrokerRegistration: v1 migration from ZooKeeper · v2 log directories (KIP-858) · v3 the epoch
+//!   of the last clean shutdown (KIP-966) · v4 features whose lowest level is 0
+//! - BrokerHeartbeat: v1 failed log directories (KIP-858)
+
+use std::sync::Arc;
+
+use kafka_protocol::messages::{
+    BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest,
+    BrokerRegistrationResponse, ControllerRegistrationRequest, ControllerRegistrationResponse,
+};
+use tracing::warn;
+
+use super::controller::ControllerContext;
+use super::serve::Reply;
+use crate::base::{DirectoryId, NodeId};
+use crate::controller::requests::{
+    BrokerDisconnected, Heartbeat, RegisterBroker, RegisterController,
+};
+use crate::metadata::record::{Endpoint, FeatureRange};
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::tags;
+
+/// Converts the listeners and features of a registration. Both requests have the same fields in
+/// different types.
+macro_rules! endpoints_and_features {
+    ($request:ident) => {{
+        let endpoints = $request.listeners.iter().map(|listener| Endpoint {
+            name: listener.name.to_string(),
+            host: listener.host.to_string(),
+            port: listener.port,
+            security_protocol: listener.security_protocol,
+        });
+        let features = $request.features.iter().map(|feature| FeatureRange {
+            name: feature.name.to_string(),
+            min_supported_version: feature.min_supported_version,
+            max_supported_version: feature.max_supported_version,
+        });
+        (endpoints.collect(), features.collect())
+    }};
+}
+
+pub(super) async fn register_broker(
+    ctx: ControllerContext,
+    request: Arc<BrokerRegistrationRequest>,
+) -> Result<Reply<BrokerRegistrationResponse>, Refusal> {
+    ctx.authorize_node()?;
+    let (endpoints, features) = endpoints_and_features!(request);
+    let broker_id = node_id(request.broker_id.0)?;
+    let registration = RegisterBroker {
+        cluster_id: request.cluster_id.to_string(),
+        broker_id,
+        incarnation_id: request.incarnation_id.into(),
+        endpoints,
+        features,
+        rack: request.rack.as_ref().map(ToString::to_string),
+        is_migrating_zk_broker: request.is_migrating_zk_broker,
+        directories: directory_ids(&request.log_dirs),
+        previous_broker_epoch: request.previous_broker_epoch,
+    };
+    let epoch = ctx.controller.active.send(registration).await;
+    // The response has no field for the reason.
+    if let Err(refusal) = &epoch
+        && refusal.code != ErrorCode::NotController
+    {
+        let (listener, peer) = (&ctx.session.listener, ctx.session.peer);
+        warn!(%listener, %peer, broker = %broker_id, %refusal, "the registration of a broker is refused");
+    }
+    Ok(BrokerRegistrationResponse::default()
+        .with_broker_epoch(epoch?)
+        .into())
+}
+
+pub(super) async fn register_controller(
+    ctx: ControllerContext,
+    request: Arc<ControllerRegistrationRequest>,
+) -> Result<Reply<ControllerRegistrationResponse>, Refusal> {
+    ctx.authorize_node()?;
+    let (endpoints, features) = endpoints_and_features!(request);
+    let registration = RegisterController {
+        controller_id: node_id(request.controller_id)?,
+        incarnation_id: request.incarnation_id.into(),
+        zk_migration_ready: request.zk_migration_ready,
+        endpoints,
+        features,
+    };
+    ctx.controller.active.send(registration).await?;
+    Ok(ControllerRegistrationResponse::default().into())
+}
+
+pub(super) async fn heartbeat(
+    ctx: ControllerContext,
+    request: Arc<BrokerHeartbeatRequest>,
+) -> Result<Reply<BrokerHeartbeatResponse>, Refusal> {
+    ctx.authorize_node()?;
+    let broker_id = NodeId(request.broker_id.0);
+    if request
+        .unknown_tagged_fields
+        .contains_key(&tags::RECONNECTS_AT_ONCE)
+        && !ctx.session.end.is_watched()
+    {
+        report_disconnection(&ctx, broker_id);
+    }
+    let heartbeat = Heartbeat {
+        broker_id,
+        broker_epoch: request.broker_epoch,
+        metadata_offset: request.current_metadata_offset,
+        want_fence: request.want_fence,
+        want_shut_down: request.want_shut_down,
+        offline_directories: directory_ids(&request.offline_log_dirs),
+        connection: ctx.session.peer,
+    };
+    let reply = ctx.controller.active.send(heartbeat).await?;
+    Ok(BrokerHeartbeatResponse::default()
+        .with_is_caught_up(reply.is_caught_up)
+        .with_is_fenced(reply.is_fenced)
+        .with_should_shut_down(reply.should_shut_down)
+        .into())
+}
+
+/// Informs the controller when the connection of this request closes.
+fn report_disconnection(ctx: &ControllerContext, broker_id: NodeId) {
+    let (mut end, connection) = (ctx.session.end.watch(), ctx.session.peer);
+    let active = ctx.controller.active.clone();
+    ctx.node
+        .shutdown
+        .spawn_until_stopped("broker-connection", async move {
+            let _ = end.changed().await;
+            // Only the active controller has sessions.
+            let _ = active
+                .send(BrokerDisconnected {
+                    broker_id,
+                    connection,
+                })
+                .await;
+        });
+}
+
+/// Negative ids mean "no node" in the metadata.
+fn node_id(id: i32) -> Result<NodeId, ErrorCode> {
+    (id >= 0)
+        .then_some(NodeId(id))
+        .ok_or(ErrorCode::InvalidRegistration)
+}
+
+fn directory_ids(ids: &[uuid::Uuid]) -> Vec<DirectoryId> {
+    ids.iter().map(|id| DirectoryId((*id).into())).collect()
+}

@@ -1,0 +1,235 @@
+//! Sends requests to the active controller, on whichever node it runs
+//! (NodeToControllerChannelManager). A controller in this process gets the same messages as any
+//! other, but without a socket.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
+use kafka_protocol::messages::{
+    AllocateProducerIdsRequest, AlterPartitionRequest, AssignReplicasToDirsRequest,
+    BrokerHeartbeatRequest, BrokerRegistrationRequest, ControllerRegistrationRequest,
+    CreateTopicsRequest, EnvelopeRequest,
+};
+use kafka_protocol::protocol::{Request, StrBytes};
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, watch};
+
+use super::connection::Connection;
+use super::encoding::{decode_response, encode_request};
+use super::error::ClientError;
+use super::node::{HostAndPort, NodeConnector};
+use crate::base::{LeaderEpoch, NodeId};
+use crate::os::clock;
+use crate::protocol::error::ErrorCode;
+
+/// The most connections of a channel. Further requests wait for one of them.
+const CONNECTIONS_MAX: usize = 4;
+/// The delay before a request is sent to the same controller again doubles between these bounds.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
+const RETRY_DELAY_MAX: Duration = Duration::from_millis(100);
+
+/// The leader of the metadata quorum.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ControllerLocation {
+    pub(crate) id: NodeId,
+    pub(crate) epoch: LeaderEpoch,
+    pub(crate) address: HostAndPort,
+}
+
+/// The request handlers of the controller in this process.
+pub(crate) trait LocalController: Send + Sync {
+    /// Executes a request. Returns its response, or the reason why there is none. Both messages
+    /// include their header.
+    fn execute(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>>;
+}
+
+/// How this node finds and reaches the active controller.
+#[derive(Clone)]
+pub(crate) struct ControllerRoute {
+    pub(crate) node_id: NodeId,
+    pub(crate) location: watch::Receiver<Option<ControllerLocation>>,
+    pub(crate) connector: NodeConnector,
+    pub(crate) local: Option<Arc<dyn LocalController>>,
+}
+
+impl ControllerRoute {
+    /// Creates a channel with connections of its own, so that other channels cannot delay it.
+    pub(crate) fn channel(&self) -> ControllerChannel {
+        ControllerChannel {
+            route: self.clone(),
+            idle: Mutex::default(),
+            permits: Semaphore::new(CONNECTIONS_MAX),
+        }
+    }
+}
+
+/// Connections to the active controller, which are opened when requests need them.
+pub(crate) struct ControllerChannel {
+    route: ControllerRoute,
+    idle: Mutex<Vec<(NodeId, Connection)>>,
+    permits: Semaphore,
+}
+
+impl ControllerChannel {
+    /// Sends a request until the active controller responds. It may be executed more than once.
+    /// After `timeout`, the error is that of the last attempt.
+    pub(crate) async fn call<R: ControllerRequest>(
+        &self,
+        request: &R,
+        timeout: Duration,
+    ) -> Result<R::Response, ClientError> {
+        let deadline = clock::now() + timeout;
+        let mut locations = self.route.location.clone();
+        let mut failure = ClientError::NoController;
+        loop {
+            let location = locations.borrow_and_update().clone();
+            tokio::select! {
+                biased;
+                response = self.call_until_answered(location, request, timeout, &mut failure) => {
+                    return response;
+                }
+                () = clock::sleep_until(deadline) => return Err(failure),
+                Ok(()) = locations.changed() => {}
+            }
+        }
+    }
+
+    /// Whether this node knows a leader of the quorum.
+    pub(crate) fn has_controller(&self) -> bool {
+        self.route.location.borrow().is_some()
+    }
+
+    /// Waits until the controller closes the connection that the next request would use.
+    pub(crate) async fn connection_closed(&mut self) {
+        let idle = self.idle.get_mut();
+        match idle.last_mut() {
+            Some((_, connection)) => connection.closed().await,
+            None => std::future::pending().await,
+        }
+        idle.pop();
+    }
+
+    async fn call_until_answered<R: ControllerRequest>(
+        &self,
+        location: Option<ControllerLocation>,
+        request: &R,
+        timeout: Duration,
+        failure: &mut ClientError,
+    ) -> Result<R::Response, ClientError> {
+        let Some(location) = location else {
+            *failure = ClientError::NoController;
+            return std::future::pending().await;
+        };
+        let address = location.address.to_string();
+        *failure = ClientError::TimedOut { address };
+        let local = self.route.local.as_deref();
+        let local = local.filter(|_| location.id == self.route.node_id);
+        let mut delay = RETRY_DELAY_MIN;
+        loop {
+            let result = match local {
+                Some(local) => Ok(self.call_local(local, request).await?),
+                None => self.call_remote(&location, request, timeout).await,
+            };
+            *failure = match result {
+                Ok(response) if R::is_not_controller(&response) => ClientError::NoController,
+                Ok(response) => return Ok(response),
+                Err(error) => error,
+            };
+            clock::sleep(delay).await;
+            delay = (delay * 2).min(RETRY_DELAY_MAX);
+        }
+    }
+
+    async fn call_local<R: Request>(
+        &self,
+        local: &dyn LocalController,
+        request: &R,
+    ) -> Result<R::Response, ClientError> {
+        let failed = |reason| ClientError::Malformed {
+            address: "the controller of this node".into(),
+            reason,
+        };
+        let (version, mut bytes) = (R::VERSIONS.max, BytesMut::new());
+        let client_id = Some(StrBytes::from_string(self.route.node_id.to_string()));
+        encode_request(request, version, 0, client_id, &mut bytes)
+            .map_err(|error| failed(error.to_string()))?;
+        let response = local.execute(bytes.freeze()).await.map_err(failed)?;
+        decode_response::<R>(response, version, 0).map_err(|error| failed(error.to_string()))
+    }
+
+    async fn call_remote<R: Request>(
+        &self,
+        location: &ControllerLocation,
+        request: &R,
+        timeout: Duration,
+    ) -> Result<R::Response, ClientError> {
+        let _permit = self.permits.acquire().await;
+        let mut connection = self.take_connection(location, timeout).await?;
+        let response = connection.call(request).await?;
+        self.idle.lock().push((location.id, connection));
+        Ok(response)
+    }
+
+    /// The caller owns the connection, so that a cancelled request closes it.
+    async fn take_connection(
+        &self,
+        location: &ControllerLocation,
+        timeout: Duration,
+    ) -> Result<Connection, ClientError> {
+        let idle = {
+            let mut idle = self.idle.lock();
+            idle.retain(|(controller, _)| *controller == location.id);
+            idle.pop()
+        };
+        if let Some((_, mut connection)) = idle {
+            connection.set_timeout(timeout);
+            return Ok(connection);
+        }
+        let HostAndPort { host, port } = &location.address;
+        let (connector, client_id) = (&self.route.connector, self.route.node_id.to_string());
+        connector.connect(host, *port, &client_id, timeout).await
+    }
+}
+
+/// A request that only the active controller executes.
+pub(crate) trait ControllerRequest: Request {
+    /// Whether the receiver is not the active controller.
+    fn is_not_controller(response: &Self::Response) -> bool;
+}
+
+fn is_not_controller(error_code: i16) -> bool {
+    error_code == ErrorCode::NotController.code()
+}
+
+macro_rules! with_one_error_code {
+    ($($request:ident)+) => { $(
+        impl ControllerRequest for $request {
+            fn is_not_controller(response: &Self::Response) -> bool {
+                is_not_controller(response.error_code)
+            }
+        }
+    )+ };
+}
+
+with_one_error_code! {
+    AllocateProducerIdsRequest AssignReplicasToDirsRequest BrokerHeartbeatRequest
+    BrokerRegistrationRequest ControllerRegistrationRequest EnvelopeRequest
+}
+
+impl ControllerRequest for AlterPartitionRequest {
+    /// A former controller recognizes its state by epochs that it does not know (KAFKA-14154).
+    fn is_not_controller(response: &Self::Response) -> bool {
+        let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+        is_not_controller(response.error_code)
+            || partitions.any(|partition| is_not_controller(partition.error_code))
+    }
+}
+
+impl ControllerRequest for CreateTopicsRequest {
+    fn is_not_controller(response: &Self::Response) -> bool {
+        let mut topics = response.topics.iter();
+        topics.any(|topic| is_not_controller(topic.error_code))
+    }
+}

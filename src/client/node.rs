@@ -1,0 +1,76 @@
+//! Connections from this node to other nodes of its cluster.
+
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, io};
+
+use rustls::ClientConfig;
+
+use super::connection::Connection;
+use super::error::ClientError;
+use crate::os::tasks;
+
+/// Returns the TLS settings for a new connection. It may wait for the disk.
+pub(crate) type TlsSource = Arc<dyn Fn() -> io::Result<Arc<ClientConfig>> + Send + Sync>;
+
+/// Connects to the listeners with one name, in their security protocol.
+#[derive(Clone)]
+pub(crate) struct NodeConnector {
+    listener_name: Arc<str>,
+    tls: Option<TlsSource>,
+}
+
+impl NodeConnector {
+    pub(crate) fn new(listener_name: &str, tls: Option<TlsSource>) -> Self {
+        let listener_name = listener_name.into();
+        Self { listener_name, tls }
+    }
+
+    pub(crate) fn listener_name(&self) -> &str {
+        &self.listener_name
+    }
+
+    /// Opens a connection. `timeout` limits the attempt and each later request.
+    pub(crate) async fn connect(
+        &self,
+        host: &str,
+        port: u16,
+        client_id: &str,
+        timeout: Duration,
+    ) -> Result<Connection, ClientError> {
+        let tls = self.tls_config().await.map_err(|source| {
+            let address = format!("{host}:{port}");
+            ClientError::TlsFailed { address, source }
+        })?;
+        // The state of a TLS handshake would enlarge the future of every caller.
+        let opening = Connection::open((host, port), tls.as_ref(), client_id, timeout);
+        Box::pin(opening).await
+    }
+
+    async fn tls_config(&self) -> io::Result<Option<Arc<ClientConfig>>> {
+        let Some(source) = self.tls.clone() else {
+            return Ok(None);
+        };
+        let read = tasks::spawn_blocking(move || source()).await;
+        read.map_err(io::Error::other)?.map(Some)
+    }
+}
+
+impl fmt::Debug for NodeConnector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.listener_name)
+    }
+}
+
+/// The address of a listener of another node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct HostAndPort {
+    pub(crate) host: String,
+    pub(crate) port: u16,
+}
+
+impl fmt::Display for HostAndPort {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.host, self.port)
+    }
+}

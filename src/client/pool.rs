@@ -1,0 +1,92 @@
+//! Connections to other nodes that stay open between requests.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::protocol::Request;
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+
+use super::connection::Connection;
+use super::error::ClientError;
+use super::node::{HostAndPort, NodeConnector};
+use crate::base::NodeId;
+
+/// The most connections to one node. Further requests wait for one of them.
+const CONNECTIONS_MAX: usize = 32;
+
+/// Each request has a connection for itself, so one that waits delays no other.
+pub(crate) struct ConnectionPool {
+    connector: NodeConnector,
+    client_id: String,
+    nodes: Mutex<BTreeMap<NodeId, Arc<NodeConnections>>>,
+}
+
+struct NodeConnections {
+    idle: Mutex<Vec<Connection>>,
+    permits: Semaphore,
+}
+
+impl ConnectionPool {
+    pub(crate) fn new(connector: NodeConnector, client_id: String) -> Self {
+        Self {
+            connector,
+            client_id,
+            nodes: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn listener_name(&self) -> &str {
+        self.connector.listener_name()
+    }
+
+    /// Sends a request once, in the newest common version if the node lists its API.
+    pub(crate) async fn call<R: Request>(
+        &self,
+        node: NodeId,
+        address: &HostAndPort,
+        request: &R,
+        timeout: Duration,
+    ) -> Result<R::Response, ClientError> {
+        let connections = self.connections_to(node);
+        let _permit = connections.permits.acquire().await;
+        let mut connection = match connections.take_open() {
+            Some(connection) => connection,
+            None => {
+                self.connector
+                    .connect(&address.host, address.port, &self.client_id, timeout)
+                    .await?
+            }
+        };
+        connection.set_timeout(timeout);
+        let version = connection.version_of::<R>().unwrap_or(R::VERSIONS.min);
+        let response = connection.call_in_version(request, version).await?;
+        connections.idle.lock().push(connection);
+        Ok(response)
+    }
+
+    /// Closes all connections, each after its current request.
+    pub(crate) fn close(&self) {
+        self.nodes.lock().clear();
+    }
+
+    fn connections_to(&self, node: NodeId) -> Arc<NodeConnections> {
+        let new = || {
+            Arc::new(NodeConnections {
+                idle: Mutex::default(),
+                permits: Semaphore::new(CONNECTIONS_MAX),
+            })
+        };
+        self.nodes.lock().entry(node).or_insert_with(new).clone()
+    }
+}
+
+impl NodeConnections {
+    /// Drops the connections to a process that has ended, so that no request is lost on one.
+    fn take_open(&self) -> Option<Connection> {
+        let mut idle = self.idle.lock();
+        while idle.pop_if(Connection::is_closed).is_some() {}
+        idle.pop()
+    }
+}

@@ -1,0 +1,42 @@
+//! The entries in the log of a coordinator: its records, and the ends of transactions that contain
+//! such records.
+
+use crate::base::ProducerId;
+use crate::protocol::codec::Malformed;
+use crate::replica::TransactionVerification;
+
+/// The id and epoch of a transactional producer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Producer {
+    pub(crate) id: ProducerId,
+    pub(crate) epoch: i16,
+    /// What the log checks before it appends the entry.
+    pub(crate) verification: TransactionVerification,
+}
+
+/// An entry in the log of a coordinator with records of type `R`.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum JournalEntry<R> {
+    /// A record that takes effect immediately.
+    Record(R),
+    /// A record that takes effect when the transaction of its producer commits.
+    Transactional(Producer, R),
+    /// The end of a transaction.
+    EndTransaction {
+        producer: Producer,
+        coordinator_epoch: i32,
+        committed: bool,
+    },
+}
+
+/// A record type with Kafka's encoding.
+pub(crate) trait StoredRecord: Sized {
+    /// The encoded key.
+    fn key(&self) -> Vec<u8>;
+
+    /// The encoded value; `None` for a tombstone.
+    fn value(&self) -> Option<Vec<u8>>;
+
+    /// Decodes a record. Returns `None` for a record type of a later Kafka version.
+    fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, Malformed>;
+}

@@ -1,0 +1,56 @@
+//! Sends requests to the leaders of partitions on other brokers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::protocol::Request;
+use tracing::debug;
+
+use crate::base::NodeId;
+use crate::client::{ConnectionPool, HostAndPort};
+use crate::metadata::image::MetadataImage;
+use crate::os::clock;
+
+/// Returns the newest cluster metadata.
+pub(crate) type ImageSource = Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;
+
+/// The interval at which a waiting request checks whether its receiver was fenced.
+const FENCING_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+pub(super) struct LeaderConnections {
+    pub(super) pool: ConnectionPool,
+    pub(super) image: ImageSource,
+    pub(super) timeout: Duration,
+}
+
+impl LeaderConnections {
+    /// Sends a request once; `None` if the broker does not respond, or is fenced before it does.
+    pub(super) async fn call<R: Request>(
+        &self,
+        leader: NodeId,
+        request: &R,
+    ) -> Option<R::Response> {
+        let address = self.address(leader)?;
+        let fenced = async {
+            while (self.image)().is_alive(leader) {
+                clock::sleep(FENCING_CHECK_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            response = self.pool.call(leader, &address, request, self.timeout) => {
+                response.inspect_err(|error| debug!(%error, "a request to a broker has failed")).ok()
+            }
+            () = fenced => None,
+        }
+    }
+
+    fn address(&self, leader: NodeId) -> Option<HostAndPort> {
+        let image = (self.image)();
+        let node = image.alive_node(leader, self.pool.listener_name())?;
+        Some(HostAndPort {
+            host: node.host.to_owned(),
+            port: node.port,
+        })
+    }
+}

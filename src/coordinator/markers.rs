@@ -1,0 +1,236 @@
+//! Writes the markers of prepared transactions to their partitions, on this broker and on others
+//! (TransactionMarkerChannelManager). It retries for as long as this broker is their coordinator.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use kafka_protocol::messages::write_txn_markers_request::{
+    WritableTxnMarker, WritableTxnMarkerTopic,
+};
+use kafka_protocol::messages::{TopicName, WriteTxnMarkersRequest};
+use tracing::warn;
+
+use super::entry::Producer;
+use super::group::requests::EndOffsetTransaction;
+use super::group_coordinator::GroupCoordinator;
+use super::journal::{marker_batch, producer_error};
+use super::leaders::LeaderConnections;
+use super::txn::TxnMachine;
+use super::txn::records::by_topic;
+use super::txn::requests::{Marker, MarkersWritten, WriteMarkers};
+use crate::base::{NodeId, TopicPartition};
+use crate::machine::handle::{SendError, WeakHandle};
+use crate::machine::request::Request;
+use crate::metadata::names::GROUP_METADATA_TOPIC;
+use crate::os::clock;
+use crate::os::tasks::Tasks;
+use crate::protocol::error::ErrorCode;
+use crate::protocol::tags;
+use crate::replica::fault::PartitionFault;
+use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::NotAppended;
+use crate::replica::{TransactionVerification, commit};
+
+/// The delay between two attempts doubles between these bounds.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
+const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
+/// The attempt after which a transaction is logged as delayed.
+const ATTEMPTS_BEFORE_WARNING: u64 = 100;
+
+pub(crate) struct MarkerWriter {
+    pub(super) node: NodeId,
+    pub(super) replicas: Arc<ReplicaManager>,
+    pub(super) groups: Arc<GroupCoordinator>,
+    pub(super) leaders: LeaderConnections,
+    pub(super) tasks: Tasks,
+}
+
+impl MarkerWriter {
+    /// Writes all markers of a transaction, and then lets the state machine complete it.
+    pub(super) async fn complete(
+        self: Arc<Self>,
+        work: WriteMarkers,
+        machine: WeakHandle<TxnMachine>,
+    ) {
+        let WriteMarkers {
+            transactional_id,
+            marker,
+            mut partitions,
+        } = work;
+        let mut delay = RETRY_DELAY_MIN;
+        for attempt in 1_u64.. {
+            partitions = self.write_all(marker, partitions).await;
+            let Some(machine) = machine.upgrade().filter(|it| !it.is_stopped()) else {
+                return;
+            };
+            if partitions.is_empty() {
+                let written = MarkersWritten(transactional_id.clone()).into_event();
+                if !matches!(machine.send(written).await, Err(SendError::Refused(_))) {
+                    return;
+                }
+            } else if attempt == ATTEMPTS_BEFORE_WARNING {
+                warn!(%transactional_id, partition = %partitions[0], "a transaction cannot end until a partition accepts its marker");
+            }
+            // A handle would keep the state machine of a former leader running.
+            drop(machine);
+            clock::sleep(delay).await;
+            delay = (delay * 2).min(RETRY_DELAY_MAX);
+        }
+    }
+
+    /// Makes one attempt, and returns the partitions that still need the marker. Deleted ones do not.
+    async fn write_all(
+        &self,
+        marker: Marker,
+        partitions: Vec<TopicPartition>,
+    ) -> Vec<TopicPartition> {
+        let image = (self.leaders.image)();
+        let mut by_leader: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
+        for partition in partitions {
+            if let Some(known) = image.partition(&partition.topic, partition.partition) {
+                by_leader.entry(known.leader).or_default().push(partition);
+            }
+        }
+        let attempts = by_leader
+            .into_iter()
+            .map(|(leader, partitions)| self.write_at(leader, marker, partitions));
+        let mut remaining = join_all(attempts).await.concat();
+        remaining.sort_unstable();
+        remaining
+    }
+
+    async fn write_at(
+        &self,
+        leader: NodeId,
+        marker: Marker,
+        mut partitions: Vec<TopicPartition>,
+    ) -> Vec<TopicPartition> {
+        if leader == self.node {
+            let results = join_all(partitions.iter().map(|it| self.write(it, marker))).await;
+            let mut results = results.into_iter();
+            partitions.retain(|_| !results.next().is_some_and(is_final));
+            return partitions;
+        }
+        let request = markers_request(marker, &partitions);
+        let response = Box::pin(self.leaders.call(leader, &request))
+            .await
+            .unwrap_or_default();
+        let mut done = BTreeSet::new();
+        for topic in response.markers.iter().flat_map(|marker| &marker.topics) {
+            let results = topic
+                .partitions
+                .iter()
+                .filter(|it| is_final(ErrorCode::check(it.error_code)));
+            done.extend(results.map(|it| (topic.name.as_str(), it.partition_index)));
+        }
+        partitions.retain(|it| !done.contains(&(&*it.topic, it.partition)));
+        partitions
+    }
+
+    /// Appends a marker to a partition that this broker leads, and waits until it is committed.
+    /// The errors are those that Kafka's coordinator expects; after others it never completes the
+    /// transaction.
+    pub(crate) async fn write(
+        &self,
+        name: &TopicPartition,
+        marker: Marker,
+    ) -> Result<(), ErrorCode> {
+        let topic = (self.leaders.image)().topics.topic_id(&name.topic);
+        let partition = topic.and_then(|topic| self.replicas.partition(topic, name.partition));
+        let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let verification = match marker.has_next_epoch {
+            true => TransactionVerification::EndsEarlierEpoch,
+            false => TransactionVerification::NotRequired,
+        };
+        let producer = Producer {
+            id: marker.producer.id,
+            epoch: marker.producer.epoch,
+            verification,
+        };
+        let (committed, coordinator_epoch) = (marker.commit, marker.coordinator_epoch);
+        if &*name.topic == GROUP_METADATA_TOPIC {
+            let end = EndOffsetTransaction {
+                producer,
+                coordinator_epoch,
+                committed,
+            };
+            let ended = Box::pin(self.groups.end_transaction(name.partition, end)).await;
+            let fenced = [
+                ErrorCode::InvalidProducerEpoch,
+                ErrorCode::TransactionCoordinatorFenced,
+            ];
+            return ended.map_err(|code| {
+                if fenced.contains(&code) {
+                    code
+                } else {
+                    ErrorCode::NotLeaderOrFollower
+                }
+            });
+        }
+        let epoch = partition
+            .check_leader(-1)
+            .map_err(retriable_error)?
+            .leader_epoch;
+        let batch = marker_batch(producer, committed, coordinator_epoch);
+        let end = match partition
+            .append_coordinator_records(epoch, batch, verification)
+            .await
+        {
+            Ok(end) => end,
+            Err(NotAppended::Unavailable(fault)) => return Err(retriable_error(fault)),
+            Err(rejected) => {
+                return Err(producer_error(&rejected).unwrap_or(ErrorCode::KafkaStorageError));
+            }
+        };
+        commit::wait_until_committed_by(partition, end, epoch, clock::sleep(self.leaders.timeout))
+            .await
+            .map_err(retriable_error)
+    }
+}
+
+/// Whether a partition needs no further attempt. It never accepts the marker after a later epoch of
+/// the producer has written to it.
+fn is_final(result: Result<(), ErrorCode>) -> bool {
+    matches!(result, Ok(()) | Err(ErrorCode::InvalidProducerEpoch))
+}
+
+fn retriable_error(fault: PartitionFault) -> ErrorCode {
+    match fault {
+        PartitionFault::NotEnoughReplicas => ErrorCode::NotEnoughReplicas,
+        PartitionFault::NotEnoughReplicasAfterAppend => ErrorCode::NotEnoughReplicasAfterAppend,
+        PartitionFault::CommitTimedOut => ErrorCode::RequestTimedOut,
+        PartitionFault::NoReplica
+        | PartitionFault::Deleted
+        | PartitionFault::NotLeader
+        | PartitionFault::FencedLeaderEpoch
+        | PartitionFault::UnknownLeaderEpoch => ErrorCode::NotLeaderOrFollower,
+        PartitionFault::Offline
+        | PartitionFault::OffsetOutOfRange
+        | PartitionFault::Read(_)
+        | PartitionFault::Write(_)
+        | PartitionFault::Panicked => ErrorCode::KafkaStorageError,
+    }
+}
+
+fn markers_request(marker: Marker, partitions: &[TopicPartition]) -> WriteTxnMarkersRequest {
+    let topics = by_topic(partitions).map(|topic| {
+        WritableTxnMarkerTopic::default()
+            .with_name(TopicName(topic.name.to_string().into()))
+            .with_partition_indexes(topic.partitions)
+    });
+    let mut entry = WritableTxnMarker::default()
+        .with_producer_id(marker.producer.id.0.into())
+        .with_producer_epoch(marker.producer.epoch)
+        .with_transaction_result(marker.commit)
+        .with_coordinator_epoch(marker.coordinator_epoch)
+        .with_topics(topics.collect());
+    if marker.has_next_epoch {
+        entry
+            .unknown_tagged_fields
+            .insert(tags::HAS_NEXT_EPOCH, Bytes::new());
+    }
+    WriteTxnMarkersRequest::default().with_markers(vec![entry])
+}

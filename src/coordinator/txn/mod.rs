@@ -1,0 +1,365 @@
+//! The transactional ids of one partition of `__transaction_state`, as a state machine.
+//!
+//! A transaction is decided once its Prepare record is committed. Its markers are an effect, which
+//! the next coordinator repeats unless the Complete record follows.
+//!
+//! - `requests`: requests, results and effects. - `records`: the states and how they are stored.
+//! - `transitions`: how each request changes one transactional id.
+
+pub(crate) mod records;
+pub(crate) mod requests;
+mod transitions;
+#[cfg(test)]
+mod txn_test;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tracing::info;
+
+use self::records::{Transaction, TxnRecord, TxnState};
+use self::requests::{
+    AddPartitions, Answer, AwaitCompletion, DescribeTransaction, EndTransaction, Event,
+    InitProducer, ListedTransaction, Marker, MarkersWritten, NotBumped, ProducerEpoch,
+    WriteMarkers,
+};
+use self::transitions::{EPOCH_BUMP_VERSION, TxnMetadata};
+use crate::base::timers::Timers;
+use crate::coordinator::entry::JournalEntry;
+use crate::machine::{Machine, Now, Outcome, RequestId};
+use crate::protocol::error::ErrorCode;
+
+pub(crate) struct TxnSettings {
+    /// The interval at which open transactions are checked for their timeout.
+    pub(crate) timeout_interval: Duration,
+    /// The interval at which transactional ids are checked for expiration.
+    pub(crate) expiration_interval: Duration,
+    pub(crate) expiration_ms: i64,
+    /// The longest time that [`AwaitCompletion`] waits.
+    pub(crate) completion_wait: Duration,
+    /// Returns the finalized transaction.version.
+    pub(crate) version: Box<dyn Fn() -> i16 + Send + Sync>,
+}
+
+pub(crate) struct TxnMachine {
+    settings: Arc<TxnSettings>,
+    coordinator_epoch: i32,
+    ids: BTreeMap<Arc<str>, TxnMetadata>,
+    /// The requests that wait until a transaction is complete.
+    waiting: BTreeMap<Arc<str>, Vec<RequestId>>,
+    timers: Timers<Deadline>,
+    /// The markers of the transactions that an earlier coordinator has prepared.
+    inherited: Vec<WriteMarkers>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+enum Deadline {
+    InheritedMarkers,
+    Timeouts,
+    Expiration,
+    Waiting(Arc<str>),
+}
+
+/// The time and the outcome so far of one event.
+struct Step {
+    now: Now,
+    outcome: Outcome<TxnMachine>,
+}
+
+impl TxnMachine {
+    pub(crate) fn new(settings: Arc<TxnSettings>, coordinator_epoch: i32) -> Self {
+        Self {
+            settings,
+            coordinator_epoch,
+            ids: BTreeMap::new(),
+            waiting: BTreeMap::new(),
+            timers: Timers::default(),
+            inherited: Vec::new(),
+        }
+    }
+
+    /// Starts all timers after the log was replayed.
+    pub(crate) fn start_timers(&mut self, now: Now) {
+        self.inherited = self
+            .ids
+            .iter()
+            .filter_map(|(id, it)| self.markers(id, it))
+            .collect();
+        self.timers.set(Deadline::InheritedMarkers, now.instant);
+        self.schedule_checks(now);
+    }
+
+    fn init_producer(
+        &mut self,
+        step: &mut Step,
+        request: &InitProducer,
+    ) -> Result<ProducerEpoch, NotBumped> {
+        let next = match self.ids.get(&request.transactional_id) {
+            Some(known) => known.initialized(request, (self.settings.version)())?,
+            None => TxnMetadata::new(request)?,
+        };
+        let result = match next.stored.state == TxnState::Empty {
+            true => Ok(next.producer()),
+            false => Err(ErrorCode::ConcurrentTransactions.into()),
+        };
+        self.write(step, &request.transactional_id, next);
+        result
+    }
+
+    fn add_partitions(
+        &mut self,
+        step: &mut Step,
+        request: &AddPartitions,
+    ) -> Result<Vec<ErrorCode>, ErrorCode> {
+        let known = self.known(&request.transactional_id)?;
+        let next = known.with_partitions(request, step.now.wall_ms)?;
+        let codes =
+            request
+                .partitions
+                .iter()
+                .map(|it| match next.is_some() || known.stored.contains(it) {
+                    true => ErrorCode::None,
+                    false => ErrorCode::TransactionAbortable,
+                });
+        let codes = codes.collect();
+        if let Some(next) = next {
+            self.write(step, &request.transactional_id, next);
+        }
+        Ok(codes)
+    }
+
+    fn end_transaction(
+        &mut self,
+        step: &mut Step,
+        request: &EndTransaction,
+    ) -> Result<ProducerEpoch, NotBumped> {
+        let known = self.known(&request.transactional_id)?;
+        let Some(next) = known.ended(request, step.now.wall_ms)? else {
+            return Ok(known.producer());
+        };
+        let producer = next.next_producer();
+        self.write(step, &request.transactional_id, next);
+        Ok(producer)
+    }
+
+    fn complete(&mut self, step: &mut Step, id: &Arc<str>) {
+        if let Some(next) = self.ids.get(id).and_then(TxnMetadata::completed) {
+            self.write(step, id, next);
+        }
+        self.end_waiting(step, id);
+    }
+
+    fn await_completion(&mut self, step: &mut Step, request_id: RequestId, id: &Arc<str>) {
+        self.waiting.entry(id.clone()).or_default().push(request_id);
+        let state = self.ids.get(id).map(|it| it.stored.state);
+        match matches!(state, Some(TxnState::Prepare { .. })) {
+            true => self.schedule(
+                Deadline::Waiting(id.clone()),
+                step.now,
+                self.settings.completion_wait,
+            ),
+            false => self.end_waiting(step, id),
+        }
+    }
+
+    /// The responses need no commit: they only make their callers repeat a request.
+    fn end_waiting(&mut self, step: &mut Step, id: &Arc<str>) {
+        if let Some(waiting) = self.waiting.remove(id) {
+            self.timers.cancel(&Deadline::Waiting(id.clone()));
+            let responses = waiting
+                .into_iter()
+                .map(|to| (to, Answer::AwaitCompletion(())));
+            step.outcome.immediate_responses.extend(responses);
+        }
+    }
+
+    fn list(&self) -> Vec<ListedTransaction> {
+        let listed = self.ids.iter().map(|(id, it)| ListedTransaction {
+            transactional_id: id.clone(),
+            producer_id: it.stored.producer_id,
+            state: it.stored.state,
+            started_ms: it.stored.started_ms,
+        });
+        listed.collect()
+    }
+
+    fn abort_timed_out(&mut self, step: &mut Step) {
+        let open = self
+            .ids
+            .iter()
+            .filter(|(_, it)| it.stored.state == TxnState::Ongoing);
+        let has_open = open.clone().next().is_some();
+        let late = open.filter(|(_, it)| {
+            step.now.wall_ms.saturating_sub(it.stored.started_ms) > it.stored.timeout_ms.into()
+        });
+        let late = late.map(|(id, _)| id.clone()).collect();
+        if has_open {
+            self.schedule_checks(step.now);
+        }
+        self.abort_each(step, late);
+    }
+
+    /// Each abort has an append of its own, so that its markers follow exactly if it was stored.
+    fn abort_each(&mut self, step: &mut Step, mut ids: Vec<Arc<str>>) {
+        let Some(id) = ids.pop() else {
+            return;
+        };
+        info!(
+            transactional_id = &*id,
+            "aborting a transaction that has timed out"
+        );
+        let next = self.ids[&id].fenced((self.settings.version)());
+        self.write(step, &id, next);
+        step.outcome
+            .after_append
+            .push(Box::new(move |machine, now, _| {
+                let mut step = Step {
+                    now,
+                    outcome: Outcome::default(),
+                };
+                machine.abort_each(&mut step, ids);
+                step.outcome
+            }));
+    }
+
+    fn remove_expired(&mut self, step: &mut Step) {
+        let limit = step.now.wall_ms - self.settings.expiration_ms;
+        let is_expired = |it: &Transaction| {
+            it.updated_ms <= limit
+                && matches!(it.state, TxnState::Empty | TxnState::Complete { .. })
+        };
+        let expired = self.ids.iter().filter(|(_, it)| is_expired(&it.stored));
+        step.outcome.records = expired.map(|(id, _)| self.record(id, None)).collect();
+        step.outcome.is_divisible = true;
+        if !self.ids.is_empty() {
+            self.schedule(
+                Deadline::Expiration,
+                step.now,
+                self.settings.expiration_interval,
+            );
+        }
+    }
+
+    fn known(&self, id: &str) -> Result<&TxnMetadata, ErrorCode> {
+        self.ids.get(id).ok_or(ErrorCode::InvalidProducerIdMapping)
+    }
+
+    fn write(&mut self, step: &mut Step, id: &Arc<str>, mut next: TxnMetadata) {
+        next.stored.updated_ms = step.now.wall_ms;
+        step.outcome.effects.extend(self.markers(id, &next));
+        step.outcome.records.push(self.record(id, Some(next)));
+        self.schedule_checks(step.now);
+    }
+
+    fn record(&self, id: &Arc<str>, next: Option<TxnMetadata>) -> JournalEntry<TxnRecord> {
+        JournalEntry::Record(TxnRecord {
+            transactional_id: id.clone(),
+            last_epoch: next.as_ref().and_then(|it| it.last_epoch),
+            value: next.map(|it| it.stored),
+            is_flexible: (self.settings.version)() >= 1,
+        })
+    }
+
+    /// The markers of a transaction, if it is prepared.
+    fn markers(&self, id: &Arc<str>, metadata: &TxnMetadata) -> Option<WriteMarkers> {
+        let TxnState::Prepare { commit } = metadata.stored.state else {
+            return None;
+        };
+        let marker = Marker {
+            producer: metadata.producer(),
+            commit,
+            coordinator_epoch: self.coordinator_epoch,
+            has_next_epoch: metadata.stored.client_version >= EPOCH_BUMP_VERSION,
+        };
+        Some(WriteMarkers {
+            transactional_id: id.clone(),
+            marker,
+            partitions: metadata.stored.partitions().collect(),
+        })
+    }
+
+    /// Each check is repeated only while it has something to check.
+    fn schedule_checks(&mut self, now: Now) {
+        self.schedule(Deadline::Timeouts, now, self.settings.timeout_interval);
+        self.schedule(Deadline::Expiration, now, self.settings.expiration_interval);
+    }
+
+    fn schedule(&mut self, deadline: Deadline, now: Now, after: Duration) {
+        if !self.timers.is_set(&deadline) {
+            self.timers.set(deadline, now.instant + after);
+        }
+    }
+}
+
+impl Machine for TxnMachine {
+    type Event = Event;
+    type Record = JournalEntry<TxnRecord>;
+    type Response = Answer;
+    type Effect = WriteMarkers;
+
+    fn handle(&mut self, now: Now, request_id: RequestId, event: Event) -> Outcome<Self> {
+        let mut step = Step {
+            now,
+            outcome: Outcome::default(),
+        };
+        let answer = match event {
+            Event::InitProducer(it) => Answer::InitProducer(self.init_producer(&mut step, &it)),
+            Event::AddPartitions(it) => Answer::AddPartitions(self.add_partitions(&mut step, &it)),
+            Event::EndTransaction(it) => {
+                Answer::EndTransaction(self.end_transaction(&mut step, &it))
+            }
+            Event::MarkersWritten(MarkersWritten(id)) => {
+                self.complete(&mut step, &id);
+                Answer::MarkersWritten(())
+            }
+            Event::AwaitCompletion(AwaitCompletion(id)) => {
+                self.await_completion(&mut step, request_id, &id);
+                return step.outcome;
+            }
+            Event::DescribeTransaction(DescribeTransaction(id)) => {
+                Answer::DescribeTransaction(self.ids.get(&id).map(|it| it.stored.clone()))
+            }
+            Event::ListTransactions(requests::ListTransactions) => {
+                Answer::ListTransactions(self.list())
+            }
+        };
+        step.outcome.responses.push((request_id, answer));
+        step.outcome
+    }
+
+    fn replay(&mut self, entry: &Self::Record) {
+        // The records of this topic are never part of a transaction.
+        let JournalEntry::Record(record) = entry else {
+            return;
+        };
+        let (id, last_epoch) = (&record.transactional_id, record.last_epoch);
+        match record.value.clone() {
+            Some(stored) => self
+                .ids
+                .insert(id.clone(), TxnMetadata { stored, last_epoch }),
+            None => self.ids.remove(id),
+        };
+    }
+
+    fn next_deadline(&self) -> Option<Instant> {
+        self.timers.next()
+    }
+
+    fn expire_timer(&mut self, now: Now) -> Outcome<Self> {
+        let mut step = Step {
+            now,
+            outcome: Outcome::default(),
+        };
+        match self.timers.pop_due(now.instant) {
+            Some(Deadline::InheritedMarkers) => {
+                step.outcome.effects = std::mem::take(&mut self.inherited)
+            }
+            Some(Deadline::Timeouts) => self.abort_timed_out(&mut step),
+            Some(Deadline::Expiration) => self.remove_expired(&mut step),
+            Some(Deadline::Waiting(id)) => self.end_waiting(&mut step, &id),
+            None => {}
+        }
+        step.outcome
+    }
+}

@@ -1,0 +1,234 @@
+//! How each request changes one transactional id, with the order of checks and the error codes of
+//! Kafka (TransactionCoordinator, TransactionMetadata; KIP-98, KIP-360, KIP-890).
+
+use super::records::{NO_PRODUCER_ID, Transaction, TxnState};
+use super::requests::{
+    AddMode, AddPartitions, EndTransaction, InitProducer, NotBumped, ProducerEpoch,
+};
+use crate::protocol::error::ErrorCode::{
+    self, ConcurrentTransactions, InvalidProducerIdMapping, InvalidTxnState, ProducerFenced,
+};
+
+/// The last epoch that a producer gets. The one above it is kept for fencing that producer.
+pub(super) const LAST_EPOCH: i16 = i16::MAX - 1;
+/// The transaction version from which on each transaction has an epoch of its own.
+pub(super) const EPOCH_BUMP_VERSION: i16 = 2;
+
+/// The state of a transactional id.
+#[derive(Clone, Debug)]
+pub(super) struct TxnMetadata {
+    pub(super) stored: Transaction,
+    /// The epoch before the last increase, if its producer may continue.
+    pub(super) last_epoch: Option<i16>,
+}
+
+impl TxnMetadata {
+    /// Creates a transactional id.
+    pub(super) fn new(request: &InitProducer) -> Result<Self, NotBumped> {
+        let stored = Transaction {
+            producer_id: request.unused_id.ok_or(NotBumped::NeedsProducerId)?,
+            timeout_ms: request.timeout_ms,
+            ..Transaction::default()
+        };
+        Ok(Self {
+            stored,
+            last_epoch: None,
+        })
+    }
+
+    /// The producer of the next transaction.
+    pub(super) fn next_producer(&self) -> ProducerEpoch {
+        match self.stored.next_producer_id {
+            NO_PRODUCER_ID => self.producer(),
+            id => ProducerEpoch { id, epoch: 0 },
+        }
+    }
+
+    pub(super) fn producer(&self) -> ProducerEpoch {
+        ProducerEpoch {
+            id: self.stored.producer_id,
+            epoch: self.stored.producer_epoch,
+        }
+    }
+
+    /// Gives the transactional id to a producer. An open transaction is aborted instead, and the
+    /// producer has to ask again.
+    pub(super) fn initialized(
+        &self,
+        request: &InitProducer,
+        version: i16,
+    ) -> Result<Self, NotBumped> {
+        let own = self.producer();
+        if request
+            .current
+            .is_some_and(|it| it.id != own.id && !self.is_successor_of(it))
+        {
+            return Err(ProducerFenced.into());
+        }
+        match self.stored.state {
+            TxnState::Prepare { .. } => return Err(ConcurrentTransactions.into()),
+            TxnState::Ongoing => return Ok(self.fenced(version)),
+            TxnState::Empty | TxnState::Complete { .. } => {}
+        }
+        let last_epoch = request.current.map(|it| it.epoch);
+        let is_retry = last_epoch.is_some_and(|epoch| epoch != own.epoch);
+        if is_retry && last_epoch != self.last_epoch {
+            return Err(ProducerFenced.into());
+        }
+        let mut stored = Transaction {
+            producer_epoch: own.epoch.saturating_add((!is_retry).into()),
+            timeout_ms: request.timeout_ms,
+            state: TxnState::Empty,
+            topics: None,
+            started_ms: -1,
+            ..self.stored
+        };
+        if stored.producer_epoch > LAST_EPOCH {
+            stored.producer_id = request.unused_id.ok_or(NotBumped::NeedsProducerId)?;
+            (stored.previous_producer_id, stored.producer_epoch) = (own.id, 0);
+        }
+        Ok(Self { stored, last_epoch })
+    }
+
+    /// Adds partitions; `None` if nothing changes.
+    pub(super) fn with_partitions(
+        &self,
+        request: &AddPartitions,
+        now_ms: i64,
+    ) -> Result<Option<Self>, ErrorCode> {
+        if request.producer.id != self.stored.producer_id {
+            // The producer learns its next id before the last transaction of the old one is complete.
+            let is_next = request.producer == self.next_producer();
+            return Err(if is_next {
+                ConcurrentTransactions
+            } else {
+                InvalidProducerIdMapping
+            });
+        }
+        if request.producer != self.producer() || request.producer.epoch > LAST_EPOCH {
+            return Err(ProducerFenced);
+        }
+        let started_ms = match self.stored.state {
+            TxnState::Prepare { .. } => return Err(ConcurrentTransactions),
+            TxnState::Ongoing if request.partitions.iter().all(|it| self.stored.contains(it)) => {
+                return Ok(None);
+            }
+            TxnState::Ongoing => self.stored.started_ms,
+            TxnState::Empty | TxnState::Complete { .. } => now_ms,
+        };
+        let client_version = match request.mode {
+            AddMode::VerifyOnly => return Ok(None),
+            AddMode::ByProducer => 0,
+            AddMode::ByLeader => EPOCH_BUMP_VERSION,
+        };
+        let mut stored = Transaction {
+            state: TxnState::Ongoing,
+            started_ms,
+            client_version,
+            ..self.stored.clone()
+        };
+        stored.add_partitions(&request.partitions);
+        Ok(Some(Self { stored, ..*self }))
+    }
+
+    /// Decides a transaction; `None` if the request repeats the decision of a complete one.
+    pub(super) fn ended(
+        &self,
+        request: &EndTransaction,
+        now_ms: i64,
+    ) -> Result<Option<Self>, NotBumped> {
+        let (own, sender, state) = (self.producer(), request.producer, self.stored.state);
+        let was_replaced = request.bumps_epoch && own.epoch == 0 && self.is_successor_of(sender);
+        if sender.id != own.id && !was_replaced {
+            return Err(InvalidProducerIdMapping.into());
+        }
+        let sent_last_decision = match request.bumps_epoch {
+            true => was_replaced || sender.epoch.checked_add(1) == Some(own.epoch),
+            false => sender == own,
+        };
+        match state {
+            TxnState::Prepare { commit } | TxnState::Complete { commit }
+                if sent_last_decision && commit != request.commit =>
+            {
+                Err(InvalidTxnState.into())
+            }
+            TxnState::Complete { .. } if sent_last_decision => Ok(None),
+            // Kafka fences a producer that aborts its next, empty transaction this early.
+            TxnState::Prepare { .. } if sent_last_decision || sender == own => {
+                Err(ConcurrentTransactions.into())
+            }
+            TxnState::Ongoing if sender == own => self.decided(request).map(Some),
+            TxnState::Empty | TxnState::Complete { .. } if sender == own => {
+                // A producer of version 2 does not know whether a failed write has added a partition.
+                if request.commit || !request.bumps_epoch {
+                    return Err(InvalidTxnState.into());
+                }
+                let mut next = self.decided(request)?;
+                next.stored.started_ms = now_ms;
+                Ok(Some(next))
+            }
+            TxnState::Empty
+            | TxnState::Ongoing
+            | TxnState::Prepare { .. }
+            | TxnState::Complete { .. } => Err(ProducerFenced.into()),
+        }
+    }
+
+    /// Aborts the open transaction with a new epoch, so that its producer cannot write any more.
+    /// `version` is the transaction.version of the cluster.
+    pub(super) fn fenced(&self, version: i16) -> Self {
+        let mut next = self.prepared(false, true);
+        if version < EPOCH_BUMP_VERSION {
+            (next.stored.client_version, next.last_epoch) = (0, None);
+        }
+        next
+    }
+
+    /// Completes the prepared transaction, if there is one.
+    pub(super) fn completed(&self) -> Option<Self> {
+        let TxnState::Prepare { commit } = self.stored.state else {
+            return None;
+        };
+        let next = self.next_producer();
+        let mut stored = Transaction {
+            producer_id: next.id,
+            producer_epoch: next.epoch,
+            next_producer_id: NO_PRODUCER_ID,
+            state: TxnState::Complete { commit },
+            topics: Some(Vec::new()),
+            ..self.stored
+        };
+        if next.id != self.stored.producer_id {
+            stored.previous_producer_id = self.stored.producer_id;
+        }
+        Some(Self { stored, ..*self })
+    }
+
+    fn decided(&self, request: &EndTransaction) -> Result<Self, NotBumped> {
+        let mut next = self.prepared(request.commit, request.bumps_epoch);
+        if request.bumps_epoch && next.stored.producer_epoch > LAST_EPOCH {
+            next.stored.next_producer_id = request.unused_id.ok_or(NotBumped::NeedsProducerId)?;
+        }
+        Ok(next)
+    }
+
+    fn prepared(&self, commit: bool, bumps_epoch: bool) -> Self {
+        let mut next = self.clone();
+        next.stored.state = TxnState::Prepare { commit };
+        next.stored.topics.get_or_insert_default();
+        next.stored.client_version = 0;
+        if bumps_epoch {
+            next.last_epoch = Some(self.stored.producer_epoch);
+            next.stored.producer_epoch = self.stored.producer_epoch.saturating_add(1);
+            next.stored.client_version = EPOCH_BUMP_VERSION;
+        }
+        next
+    }
+
+    /// Whether the producer id has replaced that of `producer`, whose epochs were used up.
+    fn is_successor_of(&self, producer: ProducerEpoch) -> bool {
+        producer.id != NO_PRODUCER_ID
+            && producer.id == self.stored.previous_producer_id
+            && producer.epoch >= LAST_EPOCH
+    }
+}

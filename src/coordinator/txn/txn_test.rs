@@ -1,0 +1,329 @@
+//! Stories of one transactional id.
+
+use super::requests::AddMode::{self, ByLeader, ByProducer, VerifyOnly};
+use super::transitions::LAST_EPOCH;
+use super::*;
+use crate::base::{ProducerId, TopicPartition};
+use crate::coordinator::entry::StoredRecord;
+use crate::machine::request::Request;
+use crate::machine::testkit::{ReplayableMachine, Scenario};
+use crate::os::random::TestRng;
+use crate::protocol::error::ErrorCode::{
+    ConcurrentTransactions, CoordinatorLoadInProgress, InvalidProducerIdMapping, InvalidTxnState,
+    ProducerFenced, TransactionAbortable,
+};
+
+const COMMIT: bool = true;
+const ABORT: bool = false;
+
+impl ReplayableMachine for TxnMachine {
+    type DurableState = Vec<(Arc<str>, Transaction)>;
+
+    fn durable_state(&self) -> Self::DurableState {
+        self.ids
+            .iter()
+            .map(|(id, it)| (id.clone(), it.stored.clone()))
+            .collect()
+    }
+
+    fn rebuilt(&self, records: &[Self::Record], now: Now) -> Self {
+        let mut machine = Self::new(self.settings.clone(), self.coordinator_epoch + 1);
+        for entry in records {
+            let JournalEntry::Record(record) = entry else {
+                panic!("{entry:?}")
+            };
+            let read = TxnRecord::decode(&record.key(), record.value().as_deref());
+            machine.replay(&JournalEntry::Record(read.unwrap().unwrap()));
+        }
+        machine.start_timers(now);
+        machine
+    }
+}
+
+type Story = Scenario<TxnMachine>;
+
+/// A coordinator at a transaction.version, and the first producer of its transactional id.
+fn story(version: i16) -> (Story, ProducerEpoch) {
+    let settings = TxnSettings {
+        timeout_interval: secs(10),
+        expiration_interval: secs(100),
+        expiration_ms: 1_000_000,
+        completion_wait: secs(1),
+        version: Box::new(move || version),
+    };
+    let mut story = Story::new(|_| TxnMachine::new(Arc::new(settings), 0));
+    let producer = story.inits(None).unwrap();
+    (story, producer)
+}
+
+fn secs(secs: u64) -> Duration {
+    Duration::from_secs(secs)
+}
+
+fn with_epoch(producer: ProducerEpoch, epoch: i16) -> ProducerEpoch {
+    ProducerEpoch { epoch, ..producer }
+}
+
+impl Story {
+    fn asks<A: Request<TxnMachine>>(&mut self, request: A) -> A::Response {
+        let id = self.sends(request.into_event());
+        A::extract_response(self.take_response(id).unwrap()).unwrap()
+    }
+
+    fn bumps<A>(
+        &mut self,
+        request: impl Fn(Option<ProducerId>) -> A,
+    ) -> Result<ProducerEpoch, ErrorCode>
+    where
+        A: Request<TxnMachine, Response = Result<ProducerEpoch, NotBumped>>,
+    {
+        let mut unused = None;
+        loop {
+            match self.asks(request(unused)) {
+                Ok(producer) => return Ok(producer),
+                Err(NotBumped::Refused(code)) => return Err(code),
+                Err(NotBumped::NeedsProducerId) => {
+                    assert!(unused.replace(ProducerId(self.end_offset())).is_none())
+                }
+            }
+        }
+    }
+
+    fn inits(&mut self, current: Option<ProducerEpoch>) -> Result<ProducerEpoch, ErrorCode> {
+        self.bumps(|unused_id| InitProducer {
+            transactional_id: "x".into(),
+            timeout_ms: 25_000,
+            current,
+            unused_id,
+        })
+    }
+
+    fn adds(
+        &mut self,
+        producer: ProducerEpoch,
+        index: i32,
+        mode: AddMode,
+    ) -> Result<(), ErrorCode> {
+        let partitions = vec![TopicPartition::new("t", index)];
+        let codes = self.asks(AddPartitions {
+            transactional_id: "x".into(),
+            producer,
+            partitions,
+            mode,
+        })?;
+        ErrorCode::check(codes[0].code())
+    }
+
+    fn ends(&mut self, producer: ProducerEpoch, commit: bool) -> Result<ProducerEpoch, ErrorCode> {
+        let bumps_epoch = (self.machine.settings.version)() >= 2;
+        self.bumps(|unused_id| EndTransaction {
+            transactional_id: "x".into(),
+            producer,
+            commit,
+            bumps_epoch,
+            unused_id,
+        })
+    }
+
+    /// Writes the markers of the only prepared transaction.
+    fn marks(&mut self) -> WriteMarkers {
+        let [effect] = self.take_effects().try_into().unwrap();
+        self.asks(MarkersWritten("x".into()));
+        effect
+    }
+
+    fn state(&mut self) -> Option<&'static str> {
+        self.asks(DescribeTransaction("x".into()))
+            .map(|it| it.state.name())
+    }
+
+    fn skips_to_last_epoch(&mut self) -> ProducerEpoch {
+        let mut metadata = self.machine.ids["x"].clone();
+        metadata.stored.producer_epoch = LAST_EPOCH;
+        self.appends(vec![self.machine.record(&"x".into(), Some(metadata))]);
+        self.machine.ids["x"].producer()
+    }
+}
+
+#[test]
+fn a_transaction_of_version_1_keeps_its_epoch_and_its_decision() {
+    for (version, decision) in [(0, COMMIT), (1, ABORT)] {
+        let (mut story, ann) = story(version);
+        assert_eq!(story.ends(ann, decision), Err(InvalidTxnState));
+        story.adds(ann, 1, ByProducer).unwrap();
+        assert_eq!(story.adds(ann, 0, VerifyOnly), Err(TransactionAbortable));
+        story.adds(ann, 0, ByProducer).unwrap();
+        story.take_records();
+        story.adds(ann, 0, VerifyOnly).unwrap();
+        story.adds(ann, 1, ByProducer).unwrap();
+        assert!(story.take_records().is_empty());
+        assert_eq!(story.ends(ann, decision), Ok(ann));
+        assert_eq!(story.ends(ann, decision), Err(ConcurrentTransactions));
+        assert_eq!(story.ends(ann, !decision), Err(InvalidTxnState));
+        assert_eq!(story.adds(ann, 0, ByProducer), Err(ConcurrentTransactions));
+        assert_eq!(story.inits(None), Err(ConcurrentTransactions));
+        let WriteMarkers {
+            marker, partitions, ..
+        } = story.marks();
+        assert_eq!(
+            (marker.producer, marker.commit, partitions.len()),
+            (ann, decision, 2)
+        );
+        assert_eq!(story.ends(ann, decision), Ok(ann));
+        assert_eq!(story.ends(ann, !decision), Err(InvalidTxnState));
+        assert_eq!(story.adds(ann, 0, VerifyOnly), Err(TransactionAbortable));
+        story.reloads();
+    }
+}
+
+#[test]
+fn each_transaction_of_version_2_has_its_own_epoch() {
+    let (mut story, first) = story(2);
+    story.adds(first, 0, ByLeader).unwrap();
+    let second = story.ends(first, COMMIT).unwrap();
+    assert_eq!(second, with_epoch(first, 1));
+    assert_eq!(story.ends(first, COMMIT), Err(ConcurrentTransactions));
+    assert_eq!(story.ends(second, ABORT), Err(ConcurrentTransactions));
+    assert_eq!(story.marks().marker.producer, second);
+    assert_eq!(story.ends(first, COMMIT), Ok(second));
+    assert_eq!(story.ends(first, ABORT), Err(InvalidTxnState));
+    assert_eq!(story.adds(first, 0, ByLeader), Err(ProducerFenced));
+    assert_eq!(story.ends(second, COMMIT), Err(InvalidTxnState));
+    assert_eq!(story.ends(second, ABORT), Ok(with_epoch(first, 2)));
+    assert!(story.marks().partitions.is_empty());
+    assert_eq!(story.ends(first, COMMIT), Err(ProducerFenced));
+    story.reloads();
+}
+
+#[test]
+fn a_new_producer_aborts_the_open_transaction_and_fences_the_old_one() {
+    for version in 0..=2 {
+        let (mut story, zombie) = story(version);
+        story.adds(zombie, 0, ByProducer).unwrap();
+        assert_eq!(story.inits(None), Err(ConcurrentTransactions));
+        let marker = story.marks().marker;
+        assert_eq!((marker.commit, marker.producer.epoch), (ABORT, 1));
+        assert_eq!(story.inits(None), Ok(with_epoch(zombie, 2)));
+        for other in [zombie, with_epoch(zombie, 3)] {
+            assert_eq!(story.ends(other, COMMIT), Err(ProducerFenced));
+            assert_eq!(story.adds(other, 0, ByProducer), Err(ProducerFenced));
+            assert_eq!(story.inits(Some(other)), Err(ProducerFenced));
+        }
+        let stranger = ProducerEpoch {
+            id: ProducerId(99),
+            epoch: 2,
+        };
+        assert_eq!(story.ends(stranger, COMMIT), Err(InvalidProducerIdMapping));
+        story.reloads();
+    }
+}
+
+#[test]
+fn a_repeated_epoch_bump_gets_the_same_epoch() {
+    let (mut story, ann) = story(1);
+    assert_eq!(story.inits(Some(ann)), Ok(with_epoch(ann, 1)));
+    assert_eq!(story.inits(Some(ann)), Ok(with_epoch(ann, 1)));
+    story.reloads();
+}
+
+#[test]
+fn a_transaction_times_out_at_the_next_coordinator_and_after_a_full_disk() {
+    let (mut story, ann) = story(2);
+    story.adds(ann, 0, ByLeader).unwrap();
+    story.reloads();
+    story.sleeps(secs(24));
+    story.refuses_appends(Some(CoordinatorLoadInProgress));
+    story.sleeps(secs(2000));
+    assert_eq!(story.state(), Some("Ongoing"));
+    story.refuses_appends(None);
+    story.sleeps(secs(10));
+    assert_eq!(story.marks().marker.commit, ABORT);
+    assert_eq!(story.ends(ann, COMMIT), Err(InvalidTxnState));
+    assert_eq!(story.inits(Some(ann)), Ok(with_epoch(ann, 1)));
+    story.reloads();
+}
+
+#[test]
+fn the_next_coordinator_writes_the_markers_of_a_prepared_transaction() {
+    let (mut story, ann) = story(2);
+    story.adds(ann, 0, ByLeader).unwrap();
+    story.ends(ann, COMMIT).unwrap();
+    let mut expected = story.take_effects().remove(0);
+    story.reloads();
+    story.sleeps(secs(2000));
+    expected.marker.coordinator_epoch += 1;
+    assert_eq!(story.marks(), expected);
+    assert_eq!(story.state(), Some("CompleteCommit"));
+    story.reloads();
+}
+
+#[test]
+fn a_producer_gets_another_id_when_its_epochs_are_used_up() {
+    let (mut story, _) = story(2);
+    let old = story.skips_to_last_epoch();
+    story.adds(old, 0, ByLeader).unwrap();
+    let new = story.ends(old, COMMIT).unwrap();
+    assert!(new.id != old.id && new.epoch == 0);
+    story.reloads();
+    assert_eq!(story.adds(new, 0, ByLeader), Err(ConcurrentTransactions));
+    assert_eq!(story.marks().marker.producer, with_epoch(old, i16::MAX));
+    assert_eq!(story.ends(old, COMMIT), Ok(new));
+    story.reloads();
+
+    let old = story.skips_to_last_epoch();
+    story.adds(old, 0, ByLeader).unwrap();
+    story.sleeps(secs(40));
+    story.marks();
+    let new = story.inits(Some(old)).unwrap();
+    assert!(new.id != old.id && new.epoch == 0);
+    assert_eq!(story.inits(Some(old)), Ok(new));
+    story.reloads();
+}
+
+#[test]
+fn a_request_waits_for_the_markers_but_not_for_long() {
+    let (mut story, ann) = story(2);
+    story.ends(ann, ABORT).unwrap();
+    let endings: [fn(&mut Story); 2] = [|it| it.sleeps(secs(1)), |it| drop(it.marks())];
+    for end in endings {
+        let waiting = story.sends(AwaitCompletion("x".into()).into_event());
+        assert!(story.take_response(waiting).is_none());
+        end(&mut story);
+        assert!(story.take_response(waiting).is_some());
+    }
+    story.asks(AwaitCompletion("x".into()));
+    assert!(story.machine.waiting.is_empty());
+    story.reloads();
+}
+
+#[test]
+fn an_unused_id_expires_and_leaves_no_timer() {
+    let (mut story, ann) = story(2);
+    story.sleeps(secs(999));
+    assert_eq!(story.state(), Some("Empty"));
+    story.sleeps(secs(201));
+    assert_eq!((story.state(), story.machine.next_deadline()), (None, None));
+    assert_eq!(story.adds(ann, 0, ByLeader), Err(InvalidProducerIdMapping));
+    story.reloads();
+}
+
+#[test]
+fn a_damaged_record_is_refused_or_survives_a_round_trip() {
+    let (mut story, ann) = story(2);
+    story.adds(ann, 0, ByLeader).unwrap();
+    let Some(JournalEntry::Record(record)) = story.take_records().pop() else {
+        panic!("no record")
+    };
+    let mut random = TestRng(20);
+    for _ in 0..5000 {
+        let mut value = record.value().unwrap();
+        let at = random.next_below(value.len());
+        value[at] = random.next_u64().to_be_bytes()[0];
+        if let Ok(Some(read)) = TxnRecord::decode(&record.key(), Some(&value)) {
+            assert_eq!(
+                TxnRecord::decode(&read.key(), read.value().as_deref()),
+                Ok(Some(read))
+            );
+        }
+    }
+}

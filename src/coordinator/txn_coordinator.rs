@@ -1,0 +1,248 @@
+//! The transaction coordinator of this node. Each transactional id belongs to a partition of
+//! `__transaction_state`, whose ids are one state machine.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::messages::add_partitions_to_txn_request::{
+    AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
+};
+use kafka_protocol::messages::{AddPartitionsToTxnRequest, TopicName, TransactionalId};
+
+use super::group_coordinator::GroupCoordinator;
+use super::hosted::Hosted;
+use super::leaders::{ImageSource, LeaderConnections};
+use super::markers::MarkerWriter;
+use super::shards::{self, ShardOptions, Shards};
+use super::txn::records::{TxnRecord, by_topic};
+use super::txn::requests::{
+    AddMode, AddPartitions, AwaitCompletion, ListTransactions, ListedTransaction, WriteMarkers,
+};
+use super::txn::{TxnMachine, TxnSettings};
+use crate::base::{NodeId, TopicId};
+use crate::client::{ConnectionPool, NodeConnector};
+use crate::config::BrokerConfig;
+use crate::machine::Now;
+use crate::machine::handle::WeakHandle;
+use crate::machine::request::Request;
+use crate::metadata::changes::Changes;
+use crate::metadata::image::MetadataImage;
+use crate::metadata::image::features::TRANSACTION_VERSION;
+use crate::metadata::names::TRANSACTION_STATE_TOPIC;
+use crate::os::clock;
+use crate::os::tasks::Tasks;
+use crate::protocol::error::ErrorCode;
+use crate::replica::manager::ReplicaManager;
+
+/// How long a request waits for the followers of its partition before the client must retry.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(crate) struct TxnCoordinator {
+    shards: Shards<TxnMachine>,
+    /// Markers have other connections, because these requests may wait for them.
+    coordinators: LeaderConnections,
+    retry_backoff: Duration,
+    completion_wait: Duration,
+}
+
+impl TxnCoordinator {
+    /// Creates a coordinator without state machines. `image` must not be older than the metadata of
+    /// `replicas`, because a topic that it lacks gets no markers.
+    pub(crate) fn new(
+        config: &BrokerConfig,
+        replicas: Arc<ReplicaManager>,
+        groups: Arc<GroupCoordinator>,
+        connector: &NodeConnector,
+        image: ImageSource,
+        tasks: Tasks,
+    ) -> Self {
+        let node = NodeId(config.node_id);
+        let time = |ms: i32| Duration::from_millis(ms.try_into().unwrap_or(0));
+        let connections = |client_id| LeaderConnections {
+            pool: ConnectionPool::new(connector.clone(), client_id),
+            image: image.clone(),
+            timeout: time(config.request_timeout_ms),
+        };
+        let leaders = connections(format!("broker-{node}-txn-marker-sender"));
+        let coordinators = connections(format!("AddPartitionsManager-client-{node}"));
+        let (features, completion_wait) = (
+            image.clone(),
+            time(config.add_partitions_to_txn_retry_backoff_max_ms),
+        );
+        let settings = Arc::new(TxnSettings {
+            timeout_interval: time(
+                config.transaction_abort_timed_out_transaction_cleanup_interval_ms,
+            ),
+            expiration_interval: time(
+                config.transaction_remove_expired_transaction_cleanup_interval_ms,
+            ),
+            expiration_ms: config.transactional_id_expiration_ms.into(),
+            completion_wait,
+            version: Box::new(move || features().features.feature_level(TRANSACTION_VERSION)),
+        });
+        let shards = Shards {
+            node,
+            options: ShardOptions {
+                compression: Default::default(),
+                load_buffer_bytes: config
+                    .transaction_state_log_load_buffer_size
+                    .try_into()
+                    .unwrap_or(1 << 20),
+                commit_timeout: COMMIT_TIMEOUT,
+            },
+            replicas: replicas.clone(),
+            image: Box::new(move || image()),
+            new_machine: Box::new(move |it| {
+                TxnMachine::new(settings.clone(), it.leader_and_isr().leader_epoch.0)
+            }),
+            tasks: tasks.clone(),
+            effect_context: Arc::new(MarkerWriter {
+                node,
+                replicas,
+                groups,
+                leaders,
+                tasks,
+            }),
+            shards: Default::default(),
+        };
+        Self {
+            shards,
+            coordinators,
+            retry_backoff: time(config.add_partitions_to_txn_retry_backoff_ms),
+            completion_wait,
+        }
+    }
+
+    pub(crate) fn markers(&self) -> &MarkerWriter {
+        &self.shards.effect_context
+    }
+
+    /// Sends a request to the state machine of a transactional id and waits for the response.
+    pub(crate) async fn send<A: Request<TxnMachine>>(
+        &self,
+        transactional_id: &str,
+        request: A,
+    ) -> Result<A::Response, ErrorCode> {
+        if transactional_id.is_empty() {
+            return Err(ErrorCode::InvalidRequest);
+        }
+        self.shards.send(transactional_id, request).await
+    }
+
+    pub(crate) async fn list(&self) -> Result<Vec<ListedTransaction>, ErrorCode> {
+        Ok(self.shards.send_to_all(&ListTransactions).await?.concat())
+    }
+
+    /// Adds or verifies partitions at this coordinator, and returns a code for each. A producer's
+    /// next transaction waits here for the markers of its last one, which is shorter than a retry.
+    pub(crate) async fn add_partitions(&self, request: &AddPartitions) -> Vec<ErrorCode> {
+        let id = &request.transactional_id;
+        let mut result = self.send(id, request.clone()).await.flatten();
+        if result == Err(ErrorCode::ConcurrentTransactions)
+            && self.send(id, AwaitCompletion(id.clone())).await.is_ok()
+        {
+            result = self.send(id, request.clone()).await.flatten();
+        }
+        result.unwrap_or_else(|code| vec![code; request.partitions.len()])
+    }
+
+    /// The same at whichever broker coordinates the transactional id (AddPartitionsToTxnManager).
+    /// The partitions of a topic must be adjacent.
+    pub(crate) async fn add_partitions_anywhere(&self, request: &AddPartitions) -> Vec<ErrorCode> {
+        let leader = shards::leader_of(
+            &(self.shards.image)(),
+            TRANSACTION_STATE_TOPIC,
+            &request.transactional_id,
+        );
+        let Some(leader) = leader else {
+            return vec![ErrorCode::CoordinatorNotAvailable; request.partitions.len()];
+        };
+        if leader == self.shards.node {
+            return self.add_partitions(request).await;
+        }
+        // A coordinator of Apache Kafka does not wait for markers.
+        let deadline = clock::now() + self.completion_wait;
+        loop {
+            let codes = Box::pin(self.add_partitions_at(leader, request)).await;
+            if !codes.contains(&ErrorCode::ConcurrentTransactions) || clock::now() >= deadline {
+                return codes;
+            }
+            clock::sleep(self.retry_backoff).await;
+        }
+    }
+
+    async fn add_partitions_at(&self, leader: NodeId, request: &AddPartitions) -> Vec<ErrorCode> {
+        let topics = by_topic(&request.partitions).map(|topic| {
+            AddPartitionsToTxnTopic::default()
+                .with_name(TopicName(topic.name.to_string().into()))
+                .with_partitions(topic.partitions)
+        });
+        let transaction = AddPartitionsToTxnTransaction::default()
+            .with_transactional_id(TransactionalId(request.transactional_id.to_string().into()))
+            .with_producer_id(request.producer.id.0.into())
+            .with_producer_epoch(request.producer.epoch)
+            .with_verify_only(request.mode == AddMode::VerifyOnly)
+            .with_topics(topics.collect());
+        let message = AddPartitionsToTxnRequest::default().with_transactions(vec![transaction]);
+        let response = self
+            .coordinators
+            .call(leader, &message)
+            .await
+            .unwrap_or_default();
+        let mut codes = BTreeMap::new();
+        for topic in response
+            .results_by_transaction
+            .iter()
+            .flat_map(|it| &it.topic_results)
+        {
+            for result in &topic.results_by_partition {
+                codes.insert(
+                    (topic.name.as_str(), result.partition_index),
+                    result.partition_error_code,
+                );
+            }
+        }
+        let found = request
+            .partitions
+            .iter()
+            .map(|it| ErrorCode::from_code(*codes.get(&(&*it.topic, it.partition))?));
+        found
+            .map(|code| code.unwrap_or(ErrorCode::NetworkException))
+            .collect()
+    }
+
+    /// Starts the state machines of all partitions that this node leads at startup.
+    pub(crate) fn start(&self, image: &MetadataImage) {
+        self.shards.start(image);
+    }
+
+    /// Starts and stops state machines after a metadata change that the replicas have applied.
+    pub(crate) fn apply_metadata_change(&self, image: &MetadataImage, changes: &Changes) {
+        self.shards.apply_metadata_change(image, changes);
+    }
+
+    /// Stops all state machines if their topic is among the deleted ones.
+    pub(crate) fn remove_topics(&self, removed: &BTreeMap<TopicId, Arc<str>>) {
+        removed.keys().for_each(|id| self.shards.remove_topic(*id));
+    }
+}
+
+impl Hosted for TxnMachine {
+    type Stored = TxnRecord;
+    type EffectContext = Arc<MarkerWriter>;
+
+    const TOPIC: &'static str = TRANSACTION_STATE_TOPIC;
+    const CONTENT: &'static str = "transactions";
+
+    fn finish_loading(&mut self, now: Now) {
+        self.start_timers(now);
+    }
+
+    fn perform(effect: WriteMarkers, machine: &WeakHandle<Self>, writer: &Arc<MarkerWriter>) {
+        writer.tasks.spawn_until_stopped(
+            "transaction-markers",
+            writer.clone().complete(effect, machine.clone()),
+        );
+    }
+}

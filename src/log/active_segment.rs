@@ -1,0 +1,38 @@
+//! The state of a log's active segment that its files do not contain.
+
+use super::config::LogConfig;
+use crate::os::random;
+
+/// What decides about the next segment and the next index entry.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ActiveSegmentState {
+    pub(super) bytes_since_index: u64,
+    /// The largest timestamp of the first batch, once it was read.
+    pub(super) first_timestamp: Option<i64>,
+    pub(super) created_ms: i64,
+    pub(super) jitter_ms: i64,
+    /// Whether anything was appended since the last check for idle files.
+    pub(super) had_appends: bool,
+    /// The base offset of a new segment that could not be started completely. Some of its files may
+    /// exist, and a restart would end the active segment at this offset. So the roll must be
+    /// completed or undone before the next append.
+    pub(super) unfinished_roll_offset: Option<i64>,
+}
+
+impl ActiveSegmentState {
+    pub(super) fn new(config: &LogConfig, now_ms: i64) -> Self {
+        let jitter = u64::try_from(config.segment_jitter_ms).unwrap_or(0);
+        let jitter = match jitter {
+            0 => 0,
+            bound => i64::try_from(random::random_below(bound)).unwrap_or(0),
+        };
+        Self {
+            bytes_since_index: 0,
+            first_timestamp: None,
+            created_ms: now_ms,
+            jitter_ms: jitter.min(config.segment_ms),
+            had_appends: true,
+            unfinished_roll_offset: None,
+        }
+    }
+}

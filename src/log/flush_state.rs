@@ -1,0 +1,251 @@
+//! Which parts of a log are durable, and the files that a flush has to sync.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::fault::{Fault, WithPath};
+use super::file_cache::FileCache;
+use super::resume_points::{LogPosition, ResumePoints};
+use super::segment::Segment;
+use crate::os::disk::{File, OpenMode};
+
+/// When appended records must be durable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FlushDeadline {
+    /// Records must be durable before the append is acknowledged.
+    Immediate,
+    /// Records must be durable within this number of milliseconds.
+    WithinMs(i64),
+    /// Records become durable whenever the operating system writes them.
+    NoDeadline,
+}
+
+/// Decides when records must be durable, as `flush.messages` and `flush.ms` require.
+pub(super) fn flush_deadline(
+    unflushed_records: i64,
+    flush_messages: i64,
+    flush_ms: i64,
+) -> FlushDeadline {
+    match (unflushed_records >= flush_messages, flush_ms) {
+        _ if unflushed_records <= 0 => FlushDeadline::NoDeadline,
+        (true, _) => FlushDeadline::Immediate,
+        (false, i64::MAX) => FlushDeadline::NoDeadline,
+        (false, ms) => FlushDeadline::WithinMs(ms),
+    }
+}
+
+/// Which parts of a log are durable.
+#[derive(Debug, Default)]
+pub(super) struct FlushState {
+    recovery_point: i64,
+    /// Segments closed since the last flush, each with the value of `change_count` at that time. A
+    /// segment may be closed again during a flush.
+    closed_segments: Vec<(u64, Arc<Segment>)>,
+    /// Producer snapshots written since the last flush, each with `change_count` at that time.
+    snapshots: Vec<(u64, PathBuf)>,
+    /// Counts closed segments and written snapshots.
+    change_count: u64,
+    /// A number of this log that changes with every truncation, unique in this process.
+    pub(super) generation: u64,
+    /// The position in the active segment up to which it is durable.
+    durable_position: LogPosition,
+    pub(super) resume_points: ResumePoints,
+}
+
+#[derive(Debug)]
+pub(crate) struct Flush {
+    active_files: Vec<(PathBuf, Arc<File>)>,
+    /// The log end when the flush started.
+    pub(super) log_end: LogPosition,
+    /// The producer snapshot to store after the flush, so that a recovery can start there.
+    pub(super) producer_snapshot: Option<Vec<u8>>,
+    closed_segments: Vec<Arc<Segment>>,
+    snapshots: Vec<PathBuf>,
+    pub(super) dir: Option<PathBuf>,
+    cache: Arc<FileCache>,
+    change_count: u64,
+    pub(super) generation: u64,
+}
+
+impl Flush {
+    /// Blocks until all records written before the flush started are durable, including file names.
+    /// An error is final: the records may be lost, and a second `fsync` would not report it.
+    pub(crate) fn sync(&self) -> Result<(), Fault> {
+        let disk = self.cache.disk();
+        for (path, file) in &self.active_files {
+            file.sync_data().with_path(path)?;
+        }
+        for segment in &self.closed_segments {
+            let path = segment.log.path();
+            match segment.files_to_sync() {
+                Ok(files) => files
+                    .iter()
+                    .try_for_each(|file| file.sync_data().with_path(&path))?,
+                // Retention deleted the segment meanwhile.
+                Err(fault) if fault.is_not_found() => {}
+                Err(fault) => return Err(fault),
+            }
+        }
+        for path in &self.snapshots {
+            match disk.open(path, OpenMode::Read) {
+                Ok(file) => file.sync_data().with_path(path)?,
+                // The snapshot was deleted meanwhile, together with its segment.
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                Err(error) => return Err(error).with_path(path),
+            }
+        }
+        match &self.dir {
+            Some(dir) => disk.sync_dir(dir).with_path(dir),
+            None => Ok(()),
+        }
+    }
+
+    /// Also syncs the indexes of the active segment, so that a recovery can start at the log end.
+    pub(super) fn with_resume_point(
+        mut self,
+        active: &Segment,
+        producer_snapshot: Vec<u8>,
+    ) -> Result<Self, Fault> {
+        let path = active.log.path();
+        let files = active.files_to_sync()?.into_iter();
+        self.active_files = files.map(|file| (path.clone(), file)).collect();
+        self.producer_snapshot = Some(producer_snapshot);
+        // The transaction index may be a new file, so its name must be synced, too.
+        self.dir = path.parent().map(Path::to_owned);
+        Ok(self)
+    }
+}
+
+fn next_generation() -> u64 {
+    static NEXT: AtomicU64 = AtomicU64::new(1);
+    NEXT.fetch_add(1, Ordering::Relaxed)
+}
+
+impl FlushState {
+    pub(super) fn new(recovery_point: i64) -> Self {
+        Self {
+            recovery_point,
+            generation: next_generation(),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn recovery_point(&self) -> i64 {
+        self.recovery_point
+    }
+
+    /// The number of durable bytes that a recovery would still read.
+    pub(super) fn bytes_after_resume_point(&self) -> u64 {
+        let resume_position = self
+            .resume_points
+            .position_in_segment(self.durable_position.segment_base);
+        self.durable_position
+            .position
+            .saturating_sub(resume_position)
+    }
+
+    pub(super) fn add_closed_segment(&mut self, segment: Arc<Segment>) {
+        self.change_count += 1;
+        self.closed_segments.push((self.change_count, segment));
+    }
+
+    pub(super) fn add_snapshot(&mut self, snapshot: PathBuf) {
+        self.change_count += 1;
+        self.snapshots.push((self.change_count, snapshot));
+    }
+
+    pub(super) fn remove_segment(&mut self, segment: &Arc<Segment>) {
+        self.closed_segments
+            .retain(|(_, one)| !Arc::ptr_eq(one, segment));
+    }
+
+    /// Lowers all durable positions to `end_offset`. A running flush no longer counts, because it
+    /// may have synced removed records.
+    pub(super) fn truncate_to(&mut self, end_offset: i64) {
+        self.generation = next_generation();
+        self.recovery_point = self.recovery_point.min(end_offset);
+        self.durable_position = LogPosition::default();
+        self.resume_points.truncate(end_offset);
+    }
+
+    pub(super) fn set_dir(&mut self, dir: &Path) {
+        for (_, path) in &mut self.snapshots {
+            if let Some(name) = path.file_name() {
+                *path = dir.join(name);
+            }
+        }
+    }
+
+    pub(super) fn begin(
+        &self,
+        active: &Segment,
+        log_end: i64,
+        dir: &Path,
+        cache: &Arc<FileCache>,
+    ) -> Result<Flush, Fault> {
+        let dirty = log_end > self.recovery_point && active.size() > 0;
+        // Closing a segment or writing a snapshot creates files. The files of the first segment
+        // were synced when the log was created.
+        let new_names = !self.closed_segments.is_empty() || !self.snapshots.is_empty();
+        Ok(Flush {
+            active_files: match dirty {
+                true => vec![(active.log.path(), active.log.open_for_reading()?)],
+                false => Vec::new(),
+            },
+            log_end: LogPosition {
+                offset: log_end,
+                segment_base: active.base_offset,
+                position: active.size(),
+            },
+            producer_snapshot: None,
+            closed_segments: self
+                .closed_segments
+                .iter()
+                .map(|(_, one)| Arc::clone(one))
+                .collect(),
+            snapshots: self
+                .snapshots
+                .iter()
+                .map(|(_, path)| path.clone())
+                .collect(),
+            dir: new_names.then(|| dir.to_owned()),
+            cache: Arc::clone(cache),
+            change_count: self.change_count,
+            generation: self.generation,
+        })
+    }
+
+    /// Records a successful flush. Returns `false` if the log was truncated since the flush
+    /// started.
+    pub(super) fn record_success(&mut self, flush: &Flush) -> bool {
+        if flush.generation != self.generation {
+            return false;
+        }
+        self.recovery_point = self.recovery_point.max(flush.log_end.offset);
+        if flush.log_end.offset >= self.durable_position.offset {
+            self.durable_position = flush.log_end;
+        }
+        self.closed_segments
+            .retain(|(number, _)| *number > flush.change_count);
+        self.snapshots
+            .retain(|(number, _)| *number > flush.change_count);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flush_messages_and_flush_ms_decide_when_records_must_be_durable() {
+        let max = i64::MAX;
+        assert_eq!(flush_deadline(5, max, max), FlushDeadline::NoDeadline);
+        assert_eq!(flush_deadline(0, 1, 5), FlushDeadline::NoDeadline);
+        assert_eq!(flush_deadline(1, 1, max), FlushDeadline::Immediate);
+        assert_eq!(flush_deadline(9, 10, 5), FlushDeadline::WithinMs(5));
+        assert_eq!(flush_deadline(10, 10, 5), FlushDeadline::Immediate);
+    }
+}

@@ -1,0 +1,170 @@
+//! Restores the producer state of a log at an offset, from the newest snapshot below it and the
+//! batches after that snapshot (org.apache.kafka.storage.internals.log.ProducerStateManager,
+//! UnifiedLog.rebuildProducerState).
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::Arc;
+
+use super::fault::{Fault, WithPath, ignore_missing};
+use super::layout::{self, FileName, SegmentFile};
+use super::log::{Log, parse_marker};
+use super::producers::snapshot::{self, StoredProducer};
+use super::producers::{CompletedTxn, Producers};
+use super::read;
+use super::segment::Segment;
+use super::segment::scan::{BatchScanner, HEADERS_CHUNK_BYTES, ScannedBatch};
+use crate::os::disk::Disk;
+use crate::protocol::records::batch::HEADER_LEN;
+
+/// Updates the producer state with a batch of the log. Returns the transaction that the batch
+/// completes, if any.
+pub(super) fn replay_batch(
+    producers: &mut Producers,
+    scan: &BatchScanner,
+    found: &ScannedBatch,
+) -> Result<Option<CompletedTxn>, Fault> {
+    let Some(header) = found.header.filter(|header| header.has_producer_id()) else {
+        return Ok(None);
+    };
+    if !header.is_control() {
+        producers.apply_batch(&header);
+        return Ok(None);
+    }
+    let bytes = scan.read_batch(found)?;
+    let marker = bytes
+        .get(HEADER_LEN..)
+        .and_then(|records| parse_marker(&header, records))
+        .flatten();
+    Ok(marker.and_then(|marker| producers.apply_marker(&header, marker)))
+}
+
+/// Restores the producer state at the end of a log.
+pub(super) fn rebuild_producers(log: &Log, now_ms: i64) -> Result<Producers, Fault> {
+    let deadline = now_ms.saturating_sub(log.config().producer_id_expiration_ms);
+    let disk = log.cache.disk();
+    let snapshots = list_snapshots(disk, &log.dir)?;
+    let ends = (log.log_start_offset(), log.log_end_offset());
+    let known = producers_at(disk, &log.dir, &log.segments, &snapshots, ends, deadline)?;
+    Ok(known.producers)
+}
+
+/// The producer state at an offset.
+pub(super) struct ProducersAtOffset {
+    pub(super) producers: Producers,
+    /// The offset of the snapshot that was used, if any.
+    pub(super) snapshot_offset: Option<i64>,
+}
+
+/// Restores the producer state at offset `end`. Producers whose last record is older than
+/// `deadline` are left out.
+pub(super) fn producers_at(
+    disk: Disk,
+    dir: &Path,
+    segments: &[Arc<Segment>],
+    snapshots: &BTreeSet<i64>,
+    (log_start, end): (i64, i64),
+    deadline: i64,
+) -> Result<ProducersAtOffset, Fault> {
+    let mut producers = Producers::default();
+    let mut newest = None;
+    for offset in snapshots.iter().copied().rev() {
+        if offset > end || offset <= log_start {
+            continue;
+        }
+        let path = layout::segment_file_path(dir, offset, SegmentFile::Snapshot);
+        if let Some(stored) = read_snapshot(disk, &path)? {
+            producers = Producers::load(stored, deadline);
+            newest = Some(offset);
+            break;
+        }
+        // The snapshot is damaged. An older one is used, and more batches are read.
+        ignore_missing(disk.remove_file(&path)).with_path(&path)?;
+    }
+    let from = newest.unwrap_or(log_start);
+    let first = read::floor_segment(segments, from).unwrap_or(0);
+    for segment in &segments[first.min(segments.len())..] {
+        if from >= end || segment.base_offset >= end || segment.size() == 0 {
+            continue;
+        }
+        let Some(start) = segment.find_batch(from)? else {
+            continue;
+        };
+        let mut scan = segment.scan_from(start.position, HEADERS_CHUNK_BYTES)?;
+        while let Some(found) = segment.next_batch(&mut scan)? {
+            if found.base_offset >= end {
+                break;
+            }
+            // The log may start inside a batch, so that the batch begins below it.
+            if found.last_offset >= from {
+                replay_batch(&mut producers, &scan, &found)?;
+            }
+        }
+    }
+    Ok(ProducersAtOffset {
+        producers,
+        snapshot_offset: newest,
+    })
+}
+
+fn read_snapshot(disk: Disk, path: &Path) -> Result<Option<Vec<StoredProducer>>, Fault> {
+    match disk.read(path) {
+        Ok(bytes) => Ok(snapshot::decode_snapshot(&bytes)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error).with_path(path),
+    }
+}
+
+/// The offsets of all snapshots in the directory of a partition.
+fn list_snapshots(disk: Disk, dir: &Path) -> Result<BTreeSet<i64>, Fault> {
+    let mut offsets = BTreeSet::new();
+    for entry in disk.list(dir).with_path(dir)? {
+        if let FileName::Live { offset, kind } = FileName::parse(&entry.name)
+            && kind == SegmentFile::Snapshot
+        {
+            offsets.insert(offset);
+        }
+    }
+    Ok(offsets)
+}
+
+/// Removes snapshots that no recovery needs: those outside the log, and those at neither the start
+/// of a segment nor the `resume_point`. Returns whether any were removed.
+pub(super) fn remove_unused_snapshots(
+    log: &Log,
+    snapshots: &BTreeSet<i64>,
+    resume_point: Option<i64>,
+) -> Result<bool, Fault> {
+    let (start, end) = (log.log_start_offset(), log.log_end_offset());
+    let begins_at = |offset| log.segments.iter().any(|one| one.base_offset == offset);
+    remove_snapshots(log.cache.disk(), &log.dir, snapshots, |offset| {
+        let useful = Some(offset) == resume_point || begins_at(offset);
+        offset > end || offset <= start || !useful
+    })
+}
+
+/// Removes snapshots above a truncation, and syncs the directory. A restored snapshot would mark
+/// indexes as durable that are written later.
+pub(super) fn remove_snapshots_above(disk: Disk, dir: &Path, end_offset: i64) -> Result<(), Fault> {
+    let all = list_snapshots(disk, dir)?;
+    match remove_snapshots(disk, dir, &all, |offset| offset > end_offset)? {
+        true => disk.sync_dir(dir).with_path(dir),
+        false => Ok(()),
+    }
+}
+
+fn remove_snapshots(
+    disk: Disk,
+    dir: &Path,
+    snapshots: &BTreeSet<i64>,
+    should_remove: impl Fn(i64) -> bool,
+) -> Result<bool, Fault> {
+    let mut any = false;
+    for offset in snapshots.iter().filter(|offset| should_remove(**offset)) {
+        let path = layout::segment_file_path(dir, *offset, SegmentFile::Snapshot);
+        ignore_missing(disk.remove_file(&path)).with_path(&path)?;
+        any = true;
+    }
+    Ok(any)
+}

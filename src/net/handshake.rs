@@ -1,0 +1,143 @@
+//! The TLS handshake of a new connection, and the causes of its failure in words.
+//!
+//! A slow client occupies one connection and little memory until the time limit. Handshakes run in the
+//! tasks of their connections, so they delay no other client.
+#![expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "errors of rustls without a text of their own"
+)]
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::{
+    AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible, ServerConfig,
+};
+
+use super::tls::TlsConnection;
+use crate::os::clock;
+use crate::os::net::TcpStream;
+
+/// The time that a client has for the handshake. Kafka limits it by `connections.max.idle.ms` only,
+/// so that a client can keep a connection for long by sending a byte now and then. Clients themselves
+/// give up after 30 seconds by default (`socket.connection.setup.timeout.max.ms`).
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Why a handshake has failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum HandshakeError {
+    #[error(
+        "the client has not completed the TLS handshake within {} seconds",
+        HANDSHAKE_TIMEOUT.as_secs()
+    )]
+    TimedOut,
+    #[error("the client disconnected during the TLS handshake")]
+    Disconnected(#[source] Option<io::Error>),
+    #[error("the client does not use TLS, but this listener does")]
+    NotTls,
+    #[error("{}", describe(.0))]
+    Tls(Error),
+}
+
+/// Performs the handshake with a client that has just connected.
+pub(super) async fn accept(
+    stream: &TcpStream,
+    config: Arc<ServerConfig>,
+) -> Result<TlsConnection, HandshakeError> {
+    tokio::select! {
+        biased;
+        accepted = handshake(stream, config) => accepted,
+        () = clock::sleep(HANDSHAKE_TIMEOUT) => Err(HandshakeError::TimedOut),
+    }
+}
+
+async fn handshake(
+    stream: &TcpStream,
+    config: Arc<ServerConfig>,
+) -> Result<TlsConnection, HandshakeError> {
+    let mut tls = TlsConnection::new(config).map_err(HandshakeError::Tls)?;
+    while tls.is_handshaking() {
+        stream.readable().await.map_err(disconnected)?;
+        match tls.continue_handshake(stream) {
+            Ok(0) => return Err(HandshakeError::Disconnected(None)),
+            Ok(_) => {}
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
+            Err(error) => {
+                let failure = failure(error);
+                // A client without TLS would take the alert for the size of a response.
+                if !matches!(failure, HandshakeError::NotTls) {
+                    // A client that is gone needs no alert.
+                    let _ = tls.try_flush(stream);
+                }
+                return Err(failure);
+            }
+        }
+        tls.flush(stream, &|| {}).await.map_err(disconnected)?;
+    }
+    Ok(tls)
+}
+
+fn disconnected(error: io::Error) -> HandshakeError {
+    HandshakeError::Disconnected(Some(error))
+}
+
+fn failure(error: io::Error) -> HandshakeError {
+    match error.downcast::<Error>() {
+        // A listener with TLS reads the size of a Kafka request as an unknown type of record.
+        Ok(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => HandshakeError::NotTls,
+        Ok(error) => HandshakeError::Tls(error),
+        Err(error) => HandshakeError::Disconnected(Some(error)),
+    }
+}
+
+/// The cause of a TLS error, with what to change where that is known.
+pub(super) fn describe(error: &Error) -> String {
+    let known = match error {
+        Error::NoCertificatesPresented => {
+            "the client sent no certificate, which ssl.client.auth=required demands"
+        }
+        Error::InvalidCertificate(invalid) => return describe_certificate(invalid),
+        Error::AlertReceived(alert) => return describe_alert(*alert),
+        Error::PeerIncompatible(
+            PeerIncompatible::Tls12NotOffered
+            | PeerIncompatible::Tls12NotOfferedOrEnabled
+            | PeerIncompatible::SupportedVersionsExtensionRequired
+            // Clients send this extension since TLS 1.2.
+            | PeerIncompatible::SignatureAlgorithmsExtensionRequired,
+        ) => "the client offers no TLS version of ssl.enabled.protocols",
+        Error::PeerIncompatible(
+            PeerIncompatible::NoCipherSuitesInCommon | PeerIncompatible::NoKxGroupsInCommon,
+        ) => "the client and this listener have no TLS cipher suite in common",
+        _ => return format!("the TLS connection failed: {error}"),
+    };
+    known.to_owned()
+}
+
+fn describe_certificate(error: &CertificateError) -> String {
+    let cause = match error {
+        CertificateError::UnknownIssuer => "is not signed by an authority in the truststore",
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => "has expired",
+        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
+            "is not valid yet"
+        }
+        CertificateError::Revoked => "is revoked",
+        _ => return format!("the certificate of the client is not accepted: {error}"),
+    };
+    format!("the certificate of the client {cause}")
+}
+
+fn describe_alert(alert: AlertDescription) -> String {
+    let cause = match alert {
+        AlertDescription::UnknownCA => "does not trust the authority that signed it",
+        AlertDescription::CertificateExpired => "considers it expired",
+        AlertDescription::BadCertificate
+        | AlertDescription::UnsupportedCertificate
+        | AlertDescription::CertificateRevoked
+        | AlertDescription::CertificateUnknown => {
+            "does not trust it, or it is not valid for the name or address of this listener"
+        }
+        _ => return format!("the client ended the TLS connection with the alert {alert:?}"),
+    };
+    format!("the client refused the certificate of this listener: it {cause}")
+}

@@ -1,0 +1,463 @@
+//! The server side of a TLS connection: decrypts received records and encrypts those to send. The
+//! socket belongs to others.
+//!
+//! All connections of a thread share large buffers. A connection has memory of its own only for an
+//! incomplete record, and for records that the socket has not accepted yet. This is the unbuffered
+//! API of rustls, since its other connections read 4 KiB at a time and keep a buffer while idle.
+//! With TLS 1.3, a [`RecordLayer`] takes over from rustls after the first response.
+
+use std::cell::RefCell;
+use std::io::{self, IoSlice};
+use std::mem;
+use std::sync::Arc;
+
+use bytes::{Buf, BufMut, BytesMut};
+use rustls::pki_types::CertificateDer;
+use rustls::server::UnbufferedServerConnection;
+use rustls::unbuffered::{ConnectionState, EncodeError, EncryptError, InsufficientSizeError};
+use rustls::{AlertDescription, Error, ProtocolVersion, ServerConfig};
+
+use super::tls_buffer::{DATA_OFFSET, Output, Slots};
+use super::tls_records::{self, Received, RecordLayer};
+use super::writer::OnProgress;
+use crate::os::net::TcpStream;
+use crate::os::socket;
+
+/// The most encrypted bytes that are received at once.
+const RECEIVED_BYTES_MAX: usize = 256 << 10;
+
+/// The most received bytes that a connection keeps until more arrive. A record has at most 17 KiB,
+/// but a chain of certificates may span several.
+const KEPT_BYTES_MAX: usize = 64 << 10;
+
+/// The size of the largest record with its header.
+const RECORD_BYTES_MAX: usize = 17 << 10;
+
+thread_local! {
+    static RECEIVED: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+    static DATA: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+    static OUTPUT: RefCell<Output> = const { RefCell::new(Output::new()) };
+}
+
+/// One TLS connection, without its socket.
+pub(super) struct TlsConnection {
+    state: State,
+    /// Received bytes that were not processed: an incomplete record, unless `has_more_records`.
+    received: Vec<u8>,
+    /// Whether `received` may contain complete records, because the reader had no more space.
+    has_more_records: bool,
+    /// Decrypted data for which the reader had no more space.
+    decrypted: BytesMut,
+    /// Encrypted records that the socket has not accepted yet.
+    unsent: BytesMut,
+    is_closed_by_client: bool,
+}
+
+/// What encrypts and decrypts records: `Rustls` → `InPlace`, and either → `Failed`.
+enum State {
+    Rustls(Box<UnbufferedServerConnection>),
+    InPlace(Box<RecordLayer>),
+    /// An error has ended the connection.
+    Failed,
+}
+
+/// What rustls has to encrypt, if anything.
+#[derive(Clone, Copy)]
+enum Outgoing<'a> {
+    Nothing,
+    Data(&'a [u8]),
+    CloseNotify,
+}
+
+impl TlsConnection {
+    /// Creates a connection that waits for the first message of the client.
+    pub(super) fn new(config: Arc<ServerConfig>) -> Result<Self, Error> {
+        Ok(Self {
+            state: State::Rustls(Box::new(UnbufferedServerConnection::new(config)?)),
+            received: Vec::new(),
+            has_more_records: false,
+            decrypted: BytesMut::new(),
+            unsent: BytesMut::new(),
+            is_closed_by_client: false,
+        })
+    }
+
+    pub(super) fn is_handshaking(&self) -> bool {
+        matches!(&self.state, State::Rustls(rustls) if rustls.is_handshaking())
+    }
+
+    /// The certificates of the client, its own first, between the handshake and the first response.
+    pub(super) fn client_certificates(&self) -> Option<&[CertificateDer<'static>]> {
+        match &self.state {
+            State::Rustls(rustls) => rustls.peer_certificates(),
+            State::InPlace(_) | State::Failed => None,
+        }
+    }
+
+    /// Receives the next messages of the handshake. Returns the number of bytes, 0 at the end of the
+    /// stream, or fails with `WouldBlock`. The answer is unsent afterwards, also after an error.
+    pub(super) fn continue_handshake(&mut self, stream: &TcpStream) -> io::Result<usize> {
+        // The first request may arrive together with the end of the handshake.
+        let mut early = BytesMut::new();
+        let received = self.receive_records(stream, RECORD_BYTES_MAX, &mut |data| {
+            early.extend_from_slice(data);
+            true
+        });
+        self.decrypted.unsplit(early);
+        received
+    }
+
+    /// Whether [`Self::try_receive`] returns at once, without reading from the socket.
+    pub(super) fn has_received_data(&self) -> bool {
+        !self.decrypted.is_empty() || self.has_more_records || self.is_closed_by_client
+    }
+
+    /// Receives data into the free part of a buffer. Returns the number of bytes, 0 at the end of the
+    /// stream, or fails with `WouldBlock`.
+    pub(super) fn try_receive(
+        &mut self,
+        stream: &TcpStream,
+        buffer: &mut impl BufMut,
+    ) -> io::Result<usize> {
+        let room = buffer.chunk_mut().len();
+        if !self.decrypted.is_empty() {
+            let len = self.decrypted.len().min(room);
+            buffer.put_slice(&self.decrypted[..len]);
+            self.decrypted.advance(len);
+            if self.decrypted.is_empty() {
+                self.decrypted = BytesMut::new();
+            }
+            return Ok(len);
+        }
+        let mut filled = 0;
+        while filled == 0 {
+            if self.is_closed_by_client {
+                return Ok(0);
+            }
+            let mut excess = BytesMut::new();
+            let received = self.receive_records(stream, room, &mut |data| {
+                let (fitting, rest) = data.split_at(data.len().min(room - filled));
+                buffer.put_slice(fitting);
+                excess.extend_from_slice(rest);
+                filled += fitting.len();
+                filled < room
+            });
+            self.decrypted = excess;
+            // There may be an alert about an error, or the answer to a request for new keys.
+            let flushed = self.try_flush(stream);
+            if received? == 0 {
+                return Ok(0);
+            }
+            flushed?;
+        }
+        Ok(filled)
+    }
+
+    /// Receives and decrypts records; returns the number of bytes. `on_data` returns whether it has
+    /// space for more.
+    fn receive_records(
+        &mut self,
+        stream: &TcpStream,
+        room: usize,
+        on_data: &mut dyn FnMut(&[u8]) -> bool,
+    ) -> io::Result<usize> {
+        self.check_not_failed()?;
+        RECEIVED.with_borrow_mut(|buffer| {
+            buffer.resize(KEPT_BYTES_MAX + RECEIVED_BYTES_MAX, 0);
+            let mut len = self.received.len();
+            buffer[..len].copy_from_slice(&self.received);
+            if !mem::take(&mut self.has_more_records) {
+                // Further records would only wait in memory for the reader.
+                let most = (room + RECORD_BYTES_MAX).min(buffer.len() - len);
+                let count = socket::try_receive(stream, &mut &mut buffer[len..len + most])?;
+                if count == 0 {
+                    return Ok(0);
+                }
+                len += count;
+            }
+            let (done, processed) = OUTPUT.with_borrow_mut(|output| {
+                let processed = self.decrypt(&mut buffer[..len], output, on_data);
+                self.unsent.extend_from_slice(output.take());
+                processed
+            });
+            self.received.clear();
+            self.received.extend_from_slice(&buffer[done..len]);
+            if self.received.is_empty() {
+                self.received = Vec::new();
+                self.has_more_records = false;
+            }
+            processed.map_err(|error| self.fail(error))?;
+            if self.received.len() > KEPT_BYTES_MAX && !self.has_more_records {
+                let too_long = Error::General("a message of the handshake is too long".into());
+                return Err(io::Error::other(too_long));
+            }
+            Ok(len)
+        })
+    }
+
+    /// Decrypts the records in `input`. Returns how many of its bytes are not needed any more. After
+    /// an error, `output` contains the alert for the client.
+    fn decrypt(
+        &mut self,
+        input: &mut [u8],
+        output: &mut Output,
+        on_data: &mut dyn FnMut(&[u8]) -> bool,
+    ) -> (usize, Result<(), Error>) {
+        let State::InPlace(records) = &mut self.state else {
+            return self.process_with_rustls(input, output, Outgoing::Nothing, on_data);
+        };
+        let mut done = 0;
+        while !self.has_more_records {
+            match records.decrypt(&mut input[done..]) {
+                Ok(None) => break,
+                Ok(Some((size, Received::Data(data)))) => {
+                    done += size;
+                    self.has_more_records = !on_data(data);
+                }
+                Ok(Some((_, Received::CloseNotify))) => {
+                    self.is_closed_by_client = true;
+                    return (input.len(), Ok(()));
+                }
+                Err(error) => {
+                    if let Some(alert) = tls_records::alert_for(&error) {
+                        // The first error is the cause, also if the alert fails.
+                        let _ = records.append_alert(output, alert);
+                    }
+                    return (input.len(), Err(error));
+                }
+            }
+        }
+        (done, Ok(()))
+    }
+
+    /// Encrypts up to `len` bytes, which `fill` writes; it returns their number. Sends as much as the
+    /// socket accepts at once; the rest is unsent. All earlier records must have been sent.
+    pub(super) fn send(
+        &mut self,
+        stream: &TcpStream,
+        len: usize,
+        fill: impl FnOnce(Slots<'_>) -> usize,
+    ) -> io::Result<()> {
+        self.encrypt_and_send(stream, |tls, output| {
+            if let State::InPlace(records) = &mut tls.state {
+                return records.append_data(output, len, fill);
+            }
+            DATA.with_borrow_mut(|buffer| {
+                buffer.resize(buffer.len().max(DATA_OFFSET + len), 0);
+                let data = &mut buffer[DATA_OFFSET..];
+                let filled = fill(Slots::new(data, 0));
+                if filled == 0 {
+                    return Ok(());
+                }
+                tls.encrypt_with_rustls(output, Outgoing::Data(&data[..filled]))?;
+                tls.take_over_records()
+            })
+        })
+    }
+
+    /// Replaces rustls if it has no part of a message. It must just have encrypted data, since it
+    /// holds its answer to a KeyUpdate back until then.
+    fn take_over_records(&mut self) -> Result<(), Error> {
+        self.state = match mem::replace(&mut self.state, State::Failed) {
+            State::Rustls(rustls)
+                if rustls.protocol_version() == Some(ProtocolVersion::TLSv1_3)
+                    && self.received.is_empty()
+                    && !rustls.wants_write() =>
+            {
+                State::InPlace(Box::new(RecordLayer::take_over(*rustls)?))
+            }
+            state @ (State::Rustls(_) | State::InPlace(_) | State::Failed) => state,
+        };
+        Ok(())
+    }
+
+    /// Informs the client that no more data follows, unless the socket is full or closed.
+    pub(super) fn send_close_notify(&mut self, stream: &TcpStream) {
+        if self.unsent.is_empty() {
+            // To a client that is gone, nothing has to be sent.
+            let _ = self.encrypt_and_send(stream, |tls, output| {
+                if let State::InPlace(records) = &mut tls.state {
+                    return records.append_alert(output, AlertDescription::CloseNotify);
+                }
+                tls.encrypt_with_rustls(output, Outgoing::CloseNotify)
+            });
+        }
+    }
+
+    fn encrypt_and_send(
+        &mut self,
+        stream: &TcpStream,
+        encrypt: impl FnOnce(&mut Self, &mut Output) -> Result<(), Error>,
+    ) -> io::Result<()> {
+        self.check_not_failed()?;
+        OUTPUT.with_borrow_mut(|output| {
+            let encrypted = encrypt(self, output).map_err(|error| self.fail(error));
+            let records = output.take();
+            if !records.is_empty() {
+                let sent = match socket::try_send_bytes(stream, &[IoSlice::new(records)], false) {
+                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => 0,
+                    sent => sent?,
+                };
+                self.unsent.extend_from_slice(&records[sent..]);
+            }
+            encrypted
+        })
+    }
+
+    fn encrypt_with_rustls(
+        &mut self,
+        output: &mut Output,
+        outgoing: Outgoing<'_>,
+    ) -> Result<(), Error> {
+        // rustls needs the bytes that it has not finished with.
+        let mut received = mem::take(&mut self.received);
+        let mut decrypted = mem::take(&mut self.decrypted);
+        let (done, processed) =
+            self.process_with_rustls(&mut received, output, outgoing, &mut |data| {
+                decrypted.extend_from_slice(data);
+                true
+            });
+        received.drain(..done);
+        self.has_more_records &= !received.is_empty();
+        (self.received, self.decrypted) = (received, decrypted);
+        processed
+    }
+
+    fn fail(&mut self, error: Error) -> io::Error {
+        self.state = State::Failed;
+        io::Error::other(error)
+    }
+
+    fn check_not_failed(&self) -> io::Result<()> {
+        match self.state {
+            State::Failed => Err(io::ErrorKind::BrokenPipe.into()),
+            State::Rustls(_) | State::InPlace(_) => Ok(()),
+        }
+    }
+
+    /// Sends the unsent records that the socket accepts at once; returns whether these were all.
+    pub(super) fn try_flush(&mut self, stream: &TcpStream) -> io::Result<bool> {
+        while !self.unsent.is_empty() {
+            match socket::try_send_bytes(stream, &[IoSlice::new(&self.unsent)], false) {
+                Ok(sent) => self.remove_sent(sent)?,
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(true)
+    }
+
+    /// Sends all unsent records.
+    pub(super) async fn flush(
+        &mut self,
+        stream: &TcpStream,
+        progress: OnProgress<'_>,
+    ) -> io::Result<()> {
+        while !self.unsent.is_empty() {
+            let sent = socket::send_bytes(stream, &[IoSlice::new(&self.unsent)], false).await?;
+            self.remove_sent(sent)?;
+            progress();
+        }
+        Ok(())
+    }
+
+    fn remove_sent(&mut self, sent: usize) -> io::Result<()> {
+        if sent == 0 {
+            return Err(io::ErrorKind::WriteZero.into());
+        }
+        self.unsent.advance(sent);
+        if self.unsent.is_empty() {
+            self.unsent = BytesMut::new();
+        }
+        Ok(())
+    }
+
+    /// Processes the records in `input`, then encrypts `outgoing`. Returns how many bytes of `input`
+    /// are not needed any more. After an error, `output` contains the alert for the client.
+    fn process_with_rustls(
+        &mut self,
+        input: &mut [u8],
+        output: &mut Output,
+        outgoing: Outgoing<'_>,
+        on_data: &mut dyn FnMut(&[u8]) -> bool,
+    ) -> (usize, Result<(), Error>) {
+        let State::Rustls(rustls) = &mut self.state else {
+            unreachable!("the callers handle the other states");
+        };
+        let mut done = 0;
+        let mut failure = None;
+        loop {
+            let status = rustls.process_tls_records(&mut input[done..]);
+            let mut discard = status.discard;
+            let goes_on = match status.state {
+                Ok(ConnectionState::ReadTraffic(mut records)) => {
+                    let mut has_space = true;
+                    while let Some(Ok(record)) = records.next_record() {
+                        discard += record.discard;
+                        has_space = on_data(record.payload);
+                    }
+                    self.has_more_records = !has_space;
+                    Ok(has_space)
+                }
+                Ok(ConnectionState::EncodeTlsData(mut message)) => output
+                    .append(|space| message.encode(space).map_err(encode_failure))
+                    .map(|()| true),
+                Ok(ConnectionState::TransmitTlsData(message)) => {
+                    message.done();
+                    Ok(true)
+                }
+                Ok(ConnectionState::PeerClosed) => {
+                    self.is_closed_by_client = true;
+                    Ok(true)
+                }
+                Ok(ConnectionState::WriteTraffic(mut traffic)) => match outgoing {
+                    Outgoing::Nothing => Ok(false),
+                    Outgoing::Data(data) => output
+                        .append(|space| traffic.encrypt(data, space).map_err(encrypt_failure))
+                        .map(|()| false),
+                    Outgoing::CloseNotify => output
+                        .append(|space| traffic.queue_close_notify(space).map_err(encrypt_failure))
+                        .map(|()| false),
+                },
+                Ok(_) => match outgoing {
+                    Outgoing::Nothing | Outgoing::CloseNotify => Ok(false),
+                    Outgoing::Data(_) => Err(Error::HandshakeNotComplete),
+                },
+                Err(error) => Err(error),
+            };
+            done += discard;
+            match goes_on {
+                Ok(true) => {}
+                Ok(false) => return (done, Ok(())),
+                Err(error) => failure = Some(error),
+            }
+            // After an error, rustls still returns the alert for the client, but must not process the
+            // same input again.
+            if let Some(error) = failure.take_if(|_| !rustls.wants_write()) {
+                return (done, Err(error));
+            }
+        }
+    }
+}
+
+fn encode_failure(error: EncodeError) -> Option<usize> {
+    match error {
+        EncodeError::InsufficientSize(InsufficientSizeError { required_size }) => {
+            Some(required_size)
+        }
+        EncodeError::AlreadyEncoded => None,
+    }
+}
+
+fn encrypt_failure(error: EncryptError) -> Option<usize> {
+    match error {
+        EncryptError::InsufficientSize(InsufficientSizeError { required_size }) => {
+            Some(required_size)
+        }
+        EncryptError::EncryptExhausted => None,
+    }
+}
+
+#[cfg(test)]
+#[path = "tls_test.rs"]
+pub(super) mod tests;

@@ -1,0 +1,114 @@
+//! Sends the chunks of a response over TLS. File slices in the page cache are read directly into the
+//! records that are then encrypted; the blocking thread pool reads others first.
+
+use std::io::{self, IoSliceMut};
+use std::ops::Range;
+
+use super::tls::TlsConnection;
+use super::tls_buffer::{SLOT_BYTES, Slots};
+use super::writer::{self, OnProgress};
+use crate::os::net::TcpStream;
+use crate::os::page_cache;
+use crate::protocol::chunk::{Chunk, Chunks, FileSlice};
+
+/// The most bytes that are encrypted before other connections of the thread have their turn. This is
+/// a multiple of the size of a record.
+const ENCRYPTED_BYTES_MAX: usize = 512 << 10;
+
+/// Sends short chunks without waiting for the socket or the disk; returns whether all were sent. The
+/// rest stays in `chunks` and in the connection, for [`write_all`].
+pub(super) fn try_write(
+    tls: &mut TlsConnection,
+    stream: &TcpStream,
+    chunks: &mut Chunks,
+) -> io::Result<bool> {
+    let len: usize = chunks.iter().map(Chunk::len).sum();
+    if len > ENCRYPTED_BYTES_MAX || !tls.try_flush(stream)? {
+        return Ok(false);
+    }
+    let is_complete = send_cached(tls, stream, chunks)? == len;
+    Ok(is_complete && tls.try_flush(stream)?)
+}
+
+/// Sends all chunks in order and leaves `chunks` empty.
+pub(super) async fn write_all(
+    tls: &mut TlsConnection,
+    stream: &TcpStream,
+    chunks: &mut Chunks,
+    progress: OnProgress<'_>,
+) -> io::Result<()> {
+    loop {
+        tls.flush(stream, progress).await?;
+        if chunks.is_empty() {
+            return Ok(());
+        }
+        let is_cold = match &chunks[0] {
+            Chunk::Bytes(_) => false,
+            Chunk::File(slice) => writer::is_long_uncached_read(slice),
+        };
+        if is_cold || send_cached(tls, stream, chunks)? == 0 {
+            read_first_from_disk(chunks).await?;
+            continue;
+        }
+        progress();
+        // Other connections of this thread run even if the socket accepts every byte at once.
+        tokio::task::yield_now().await;
+    }
+}
+
+/// Encrypts and sends the first chunks, up to a file slice that is not in the page cache. Removes them
+/// from `chunks` and returns their length.
+fn send_cached(
+    tls: &mut TlsConnection,
+    stream: &TcpStream,
+    chunks: &mut Chunks,
+) -> io::Result<usize> {
+    let len: usize = chunks.iter().map(Chunk::len).sum();
+    let len = len.min(ENCRYPTED_BYTES_MAX);
+    let mut filled = 0;
+    tls.send(stream, len, |mut slots| {
+        for chunk in chunks.iter() {
+            let part = chunk.len().min(len - filled);
+            if filled == len || !copy_cached(chunk, &mut slots, filled..filled + part) {
+                break;
+            }
+            filled += part;
+        }
+        filled
+    })?;
+    writer::remove_sent(chunks, filled);
+    Ok(filled)
+}
+
+/// Fills a range of the data with the beginning of a chunk, unless that needs the disk.
+fn copy_cached(chunk: &Chunk, slots: &mut Slots<'_>, range: Range<usize>) -> bool {
+    match chunk {
+        Chunk::Bytes(bytes) => {
+            slots.write(range.start, &bytes[..range.len()]);
+            true
+        }
+        Chunk::File(slice) => {
+            let mut parts = slots.parts(range.start, range.len());
+            let mut buffers: [_; ENCRYPTED_BYTES_MAX / SLOT_BYTES] =
+                std::array::from_fn(|_| IoSliceMut::new(parts.next().unwrap_or_default()));
+            let count = buffers.partition_point(|buffer| !buffer.is_empty());
+            page_cache::read_vectored_if_cached(&slice.file, slice.position, &mut buffers[..count])
+        }
+    }
+}
+
+/// Reads the beginning of the first file slice from the disk, and replaces it by its bytes.
+async fn read_first_from_disk(chunks: &mut Chunks) -> io::Result<()> {
+    let Some(Chunk::File(slice)) = chunks.first_mut() else {
+        return Ok(());
+    };
+    let beginning = FileSlice {
+        len: slice.len.min(writer::DISK_READ_BYTES_MAX),
+        ..slice.clone()
+    };
+    let bytes = writer::read_from_disk(beginning).await?;
+    slice.position += bytes.len() as u64;
+    slice.len -= bytes.len();
+    chunks.insert(0, Chunk::Bytes(bytes));
+    Ok(())
+}

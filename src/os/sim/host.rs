@@ -1,0 +1,136 @@
+//! A simulated machine: its wall clock, its disk and its power.
+//!
+//! Files are real, but never synced. `sim_disk` records the changes and decides which of them
+//! survive a loss of power.
+
+use std::cell::Cell;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use super::process::{Crash, Process};
+use crate::os::sim_disk::{Failure, OperationLog};
+
+/// The wall clock at the start of a simulation.
+const START_WALL_MS: i64 = 1_700_000_000_000;
+
+/// A machine that runs one process at a time.
+pub(crate) struct Host {
+    pub(crate) id: u8,
+    /// How far the wall clock is ahead.
+    pub(crate) clock_offset_ms: Cell<i64>,
+    /// The longest time that blocking work takes.
+    pub(crate) disk_delay_ms: Cell<usize>,
+    /// A lasting failure of the disk.
+    pub(crate) disk_failure: Cell<Option<Failure>>,
+    /// A crash that happens after this number of further disk operations.
+    pub(crate) planned_crash: Cell<Option<(usize, Crash)>>,
+    dir: PathBuf,
+    pub(super) operations: Arc<Mutex<OperationLog>>,
+}
+
+impl Host {
+    /// Creates a host whose disk is a new directory in `parent`.
+    pub(crate) fn new(id: u8, parent: &Path) -> Rc<Self> {
+        let dir = parent.join(id.to_string());
+        std::fs::create_dir(&dir).unwrap();
+        Rc::new(Self {
+            id,
+            clock_offset_ms: Cell::new(0),
+            disk_delay_ms: Cell::new(0),
+            disk_failure: Cell::new(None),
+            planned_crash: Cell::new(None),
+            dir,
+            operations: Arc::default(),
+        })
+    }
+
+    pub(crate) fn ip(&self) -> IpAddr {
+        Ipv4Addr::new(127, 0, 1, self.id).into()
+    }
+
+    pub(crate) fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    /// Makes a single write or sync fail after a number of disk operations.
+    pub(crate) fn plan_disk_error(&self, operations: usize, failure: Failure) {
+        self.operations
+            .lock()
+            .plan_failure(Some((operations, failure)));
+    }
+
+    /// Ends all failures of the disk. The data of failed syncs becomes durable, because a restarted
+    /// process cannot detect that it exists only in the page cache.
+    pub(crate) fn repair_disk(&self) {
+        self.disk_failure.set(None);
+        let mut operations = self.operations.lock();
+        operations.plan_failure(None);
+        operations.complete_failed_syncs();
+    }
+
+    /// Puts in an empty disk. No process may run.
+    pub(crate) fn replace_disk(&self) {
+        std::fs::remove_dir_all(&self.dir).unwrap();
+        std::fs::create_dir(&self.dir).unwrap();
+        *self.operations.lock() = OperationLog::default();
+    }
+
+    /// Boots the host if it has lost power. A random part of the unsynced changes is then gone.
+    pub(super) fn power_on(&self) {
+        if super::net::power_on(self.ip()) {
+            let mut operations = self.operations.lock();
+            let disk = operations.crash_before(operations.len(), &mut super::below);
+            disk.restore(&self.dir, &self.dir).unwrap();
+            *operations = OperationLog::of_existing(&self.dir).unwrap();
+        }
+    }
+
+    /// The time that the next piece of blocking work takes.
+    pub(super) fn disk_delay(&self) -> Duration {
+        super::millis(0..=self.disk_delay_ms.get())
+    }
+}
+
+/// The wall clock of the current host; `None` outside of simulated processes.
+pub(in crate::os) fn wall_ms() -> Option<i64> {
+    let offset_ms = Process::current()?.host.clock_offset_ms.get();
+    Some(START_WALL_MS + i64::try_from(super::elapsed().as_millis()).unwrap() + offset_ms)
+}
+
+/// Fails if the current process cannot change its disk. A process that crashes here runs on until
+/// its task yields, but has no more effect on the disk or the network.
+pub(in crate::os) fn before_disk_change() -> io::Result<()> {
+    let Some(process) = Process::current() else {
+        return Ok(());
+    };
+    let host = &process.host;
+    match host.planned_crash.take() {
+        Some((0, crash)) => process.crash(crash),
+        Some((left, crash)) => host.planned_crash.set(Some((left - 1, crash))),
+        None => {}
+    }
+    if !process.is_alive() || host.disk_failure.get() == Some(Failure::Broken) {
+        return Err(io::Error::from_raw_os_error(libc::EIO));
+    }
+    Ok(())
+}
+
+/// Like [`before_disk_change`], for a change that needs free space.
+pub(in crate::os) fn before_disk_write() -> io::Result<()> {
+    before_disk_change()?;
+    match Process::current().and_then(|process| process.host.disk_failure.get()) {
+        Some(_) => Err(io::Error::from_raw_os_error(libc::ENOSPC)),
+        None => Ok(()),
+    }
+}
+
+/// Whether the data of the next read is in the page cache.
+pub(in crate::os) fn is_cached() -> bool {
+    !super::one_in(16)
+}

@@ -1,0 +1,152 @@
+//! A connected TCP socket, which tests can replace with a simulated one.
+
+use std::io::{self, IoSlice};
+use std::net::{Shutdown, SocketAddr};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use socket2::SockRef;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+#[cfg(test)]
+use super::sim;
+use super::tasks::WorkerSlot;
+
+/// One end of a TCP connection. Its basic methods are those of tokio's type.
+#[derive(Debug)]
+pub(crate) enum TcpStream {
+    Real(tokio::net::TcpStream),
+    #[cfg(test)]
+    Simulated(sim::net::Stream),
+}
+
+impl TcpStream {
+    /// Prepares an accepted socket for a task on the worker thread of `slot`.
+    pub(crate) fn move_to_worker(self, slot: &WorkerSlot) -> io::Result<Self> {
+        match self {
+            Self::Real(stream) => {
+                stream.set_nodelay(true)?;
+                let stream = stream.into_std()?;
+                slot.run_in_runtime(|| tokio::net::TcpStream::from_std(stream).map(Self::Real))
+            }
+            #[cfg(test)]
+            Self::Simulated(_) => Ok(self),
+        }
+    }
+
+    pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
+        match self {
+            Self::Real(stream) => stream.local_addr(),
+            #[cfg(test)]
+            Self::Simulated(stream) => Ok(stream.local_addr()),
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn peer_addr(&self) -> io::Result<SocketAddr> {
+        match self {
+            Self::Real(stream) => stream.peer_addr(),
+            Self::Simulated(stream) => Ok(stream.peer_addr()),
+        }
+    }
+
+    pub(crate) fn poll_read_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match self {
+            Self::Real(stream) => stream.poll_read_ready(cx),
+            #[cfg(test)]
+            Self::Simulated(stream) => stream.poll_read_ready(cx).map(Ok),
+        }
+    }
+
+    pub(crate) async fn readable(&self) -> io::Result<()> {
+        match self {
+            Self::Real(stream) => stream.readable().await,
+            #[cfg(test)]
+            Self::Simulated(_) => std::future::poll_fn(|cx| self.poll_read_ready(cx)).await,
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) async fn writable(&self) -> io::Result<()> {
+        match self {
+            Self::Real(stream) => stream.writable().await,
+            Self::Simulated(_) => Ok(()),
+        }
+    }
+
+    pub(crate) fn try_read(&self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self {
+            Self::Real(stream) => stream.try_read(buffer),
+            #[cfg(test)]
+            Self::Simulated(stream) => stream.try_receive(&mut &mut *buffer),
+        }
+    }
+
+    /// Closes one or both halves of the connection, as shutdown(2) does.
+    pub(crate) fn shut_down(&self, half: Shutdown) -> io::Result<()> {
+        match self {
+            Self::Real(stream) => SockRef::from(stream).shutdown(half),
+            #[cfg(test)]
+            Self::Simulated(stream) => stream.shut_down(half),
+        }
+    }
+}
+
+impl AsyncRead for TcpStream {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        match self.get_mut() {
+            Self::Real(stream) => Pin::new(stream).poll_read(cx, buffer),
+            #[cfg(test)]
+            Self::Simulated(stream) => {
+                let ready = stream.poll_read_ready(cx);
+                ready.map(|()| stream.try_receive(buffer).map(drop))
+            }
+        }
+    }
+}
+
+impl AsyncWrite for TcpStream {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        match self.get_mut() {
+            Self::Real(stream) => Pin::new(stream).poll_write(cx, bytes),
+            #[cfg(test)]
+            Self::Simulated(stream) => Poll::Ready(stream.send(&[IoSlice::new(bytes)])),
+        }
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        match self.get_mut() {
+            Self::Real(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
+            #[cfg(test)]
+            Self::Simulated(stream) => Poll::Ready(stream.send(slices)),
+        }
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match self.get_mut() {
+            Self::Real(stream) => Pin::new(stream).poll_shutdown(cx),
+            #[cfg(test)]
+            Self::Simulated(stream) => Poll::Ready(stream.shut_down(Shutdown::Write)),
+        }
+    }
+}

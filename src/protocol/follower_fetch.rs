@@ -1,0 +1,297 @@
+//! Fetch and ListOffsets as a follower sends them. Fetch has version 13 or later and uses a fetch
+//! session (KIP-227, FetchSessionHandler), so that a request contains only positions that changed.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use bytes::Bytes;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
+use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{
+    BrokerId, FetchRequest, FetchResponse, ListOffsetsRequest, ListOffsetsResponse, TopicName,
+};
+use kafka_protocol::protocol::StrBytes;
+
+use super::error::ErrorCode;
+use crate::base::{LeaderEpoch, NodeId, TopicId, TopicPartition};
+
+/// First version of Fetch with the broker epoch of the follower (KIP-903).
+const REPLICA_STATE_SINCE: i16 = 15;
+/// The special timestamps of ListOffsets for the log start offset and the log end offset.
+const START_AND_END_TIMESTAMPS: [i64; 2] = [-2, -1];
+
+type PartitionKey = (TopicId, i32);
+
+/// What is the same in all fetches of a follower.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FetchSettings {
+    pub(crate) follower: NodeId,
+    pub(crate) broker_epoch: i64,
+    pub(crate) min_bytes: i32,
+    pub(crate) response_bytes_max: i32,
+    pub(crate) partition_bytes_max: i32,
+}
+
+/// The state of a follower's log, as its fetches report it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FollowerPosition {
+    pub(crate) leader_epoch: LeaderEpoch,
+    pub(crate) log_start_offset: i64,
+    pub(crate) log_end_offset: i64,
+    /// The leader epoch of the last record.
+    pub(crate) last_epoch: Option<LeaderEpoch>,
+}
+
+/// The leader's response for one partition.
+#[derive(Debug)]
+pub(crate) enum Fetched {
+    Records(FetchedRecords),
+    /// The logs differ. `epoch` is the newest one that they may share, and ends at `end_offset` in
+    /// the leader's log.
+    Diverging {
+        epoch: LeaderEpoch,
+        end_offset: i64,
+    },
+    OutOfRange,
+    Refused(ErrorCode),
+}
+
+/// The batches that follow a position, possibly none, and the offsets of the leader.
+#[derive(Debug)]
+pub(crate) struct FetchedRecords {
+    pub(crate) batches: Bytes,
+    pub(crate) high_watermark: i64,
+    pub(crate) log_start_offset: i64,
+}
+
+/// The follower's side of a fetch session.
+#[derive(Debug, Default)]
+pub(crate) struct FollowerSession {
+    /// The id that the leader has chosen; 0 without a session.
+    id: i32,
+    /// The epoch of the next request; 0 for a full request, which replaces the session.
+    epoch: i32,
+    /// The positions in the leader's copy of the session, sorted by partition.
+    sent: Vec<(PartitionKey, FollowerPosition)>,
+    full_requests: usize,
+}
+
+impl FollowerSession {
+    /// Makes the next request a full one. This is required after a request without a response.
+    pub(crate) fn reset(&mut self) {
+        self.epoch = 0;
+    }
+
+    /// Builds the request for these positions, which are sorted by partition.
+    pub(crate) fn request(
+        &mut self,
+        positions: Vec<(PartitionKey, FollowerPosition)>,
+        version: i16,
+        settings: &FetchSettings,
+    ) -> FetchRequest {
+        let mut request = FetchRequest::default()
+            .with_session_id(self.id)
+            .with_session_epoch(self.epoch)
+            .with_min_bytes(settings.min_bytes)
+            .with_max_bytes(settings.response_bytes_max);
+        if version >= REPLICA_STATE_SINCE {
+            request.replica_state.replica_id = BrokerId(settings.follower.0);
+            request.replica_state.replica_epoch = settings.broker_epoch;
+        } else {
+            request.replica_id = BrokerId(settings.follower.0);
+        }
+        if self.epoch == 0 {
+            // A leader without a free session fills each response in the order of the request.
+            let (last, first) = positions.split_at(self.full_requests % positions.len().max(1));
+            self.full_requests += 1;
+            for entry in first.iter().chain(last) {
+                add_partition(&mut request, entry, settings);
+            }
+        } else {
+            let mut sent = self.sent.iter().peekable();
+            for entry in &positions {
+                while let Some((key, _)) = sent.next_if(|(key, _)| *key < entry.0) {
+                    forget_partition(&mut request, *key);
+                }
+                if sent.next_if(|(key, _)| *key == entry.0) != Some(entry) {
+                    add_partition(&mut request, entry, settings);
+                }
+            }
+            sent.for_each(|(key, _)| forget_partition(&mut request, *key));
+        }
+        self.sent = positions;
+        request
+    }
+
+    /// Returns the results in the response to the last request. Unchanged partitions have none.
+    pub(crate) fn read_response(
+        &mut self,
+        response: FetchResponse,
+    ) -> Result<BTreeMap<PartitionKey, Fetched>, ErrorCode> {
+        ErrorCode::check(response.error_code).inspect_err(|_| self.reset())?;
+        self.id = response.session_id;
+        self.epoch = match self.id {
+            0 => 0,
+            _ => self.epoch.checked_add(1).unwrap_or(1),
+        };
+        let results = response.responses.into_iter().flat_map(|topic| {
+            let id = TopicId(topic.topic_id.into());
+            let partitions = topic.partitions.into_iter();
+            partitions.map(move |data| ((id, data.partition_index), fetched(data)))
+        });
+        let was_requested = |key| self.sent.binary_search_by_key(&key, |it| it.0).is_ok();
+        Ok(results.filter(|(key, _)| was_requested(*key)).collect())
+    }
+}
+
+fn add_partition(
+    request: &mut FetchRequest,
+    ((topic, index), position): &(PartitionKey, FollowerPosition),
+    settings: &FetchSettings,
+) {
+    let partition = FetchPartition::default()
+        .with_partition(*index)
+        .with_current_leader_epoch(position.leader_epoch.0)
+        .with_fetch_offset(position.log_end_offset)
+        .with_last_fetched_epoch(position.last_epoch.map_or(-1, |epoch| epoch.0))
+        .with_log_start_offset(position.log_start_offset)
+        .with_partition_max_bytes(settings.partition_bytes_max);
+    let (topics, id) = (&mut request.topics, topic.0.into());
+    match topics.last_mut().filter(|last| last.topic_id == id) {
+        Some(last) => last.partitions.push(partition),
+        None => {
+            let topic = FetchTopic::default().with_topic_id(id);
+            topics.push(topic.with_partitions(vec![partition]));
+        }
+    }
+}
+
+fn forget_partition(request: &mut FetchRequest, (topic, index): PartitionKey) {
+    let (topics, id) = (&mut request.forgotten_topics_data, topic.0.into());
+    match topics.last_mut().filter(|last| last.topic_id == id) {
+        Some(last) => last.partitions.push(index),
+        None => {
+            let topic = ForgottenTopic::default().with_topic_id(id);
+            topics.push(topic.with_partitions(vec![index]));
+        }
+    }
+}
+
+fn fetched(data: PartitionData) -> Fetched {
+    match ErrorCode::check(data.error_code) {
+        Ok(()) if data.diverging_epoch.epoch >= 0 => Fetched::Diverging {
+            epoch: LeaderEpoch(data.diverging_epoch.epoch),
+            end_offset: data.diverging_epoch.end_offset,
+        },
+        Ok(()) => Fetched::Records(FetchedRecords {
+            batches: data.records.unwrap_or_default(),
+            high_watermark: data.high_watermark,
+            log_start_offset: data.log_start_offset,
+        }),
+        Err(ErrorCode::OffsetOutOfRange) => Fetched::OutOfRange,
+        Err(code) => Fetched::Refused(code),
+    }
+}
+
+/// The requests for the start and for the end of the leader's log.
+pub(crate) fn log_range_requests(
+    follower: NodeId,
+    name: &TopicPartition,
+    epoch: LeaderEpoch,
+) -> [ListOffsetsRequest; 2] {
+    START_AND_END_TIMESTAMPS.map(|timestamp| {
+        let partition = ListOffsetsPartition::default()
+            .with_partition_index(name.partition)
+            .with_current_leader_epoch(epoch.0)
+            .with_timestamp(timestamp);
+        let topic = ListOffsetsTopic::default()
+            .with_name(TopicName(StrBytes::from_string(name.topic.to_string())))
+            .with_partitions(vec![partition]);
+        ListOffsetsRequest::default()
+            .with_replica_id(BrokerId(follower.0))
+            .with_topics(vec![topic])
+    })
+}
+
+/// The offsets of the leader's log in the responses to [`log_range_requests`]; `None` after an error.
+pub(crate) fn log_range([start, end]: &[ListOffsetsResponse; 2]) -> Option<Range<i64>> {
+    let offset = |response: &ListOffsetsResponse| {
+        let partition = response.topics.first()?.partitions.first()?;
+        (partition.error_code == 0 && partition.offset >= 0).then_some(partition.offset)
+    };
+    Some(offset(start)?..offset(end)?).filter(|range| range.start <= range.end)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::Uuid;
+
+    const SETTINGS: FetchSettings = FetchSettings {
+        follower: NodeId(2),
+        broker_epoch: 7,
+        min_bytes: 1,
+        response_bytes_max: 100,
+        partition_bytes_max: 10,
+    };
+
+    /// Returns the session id and epoch, the listed and the forgotten partitions of a request.
+    fn request(
+        session: &mut FollowerSession,
+        ends: &[(i32, i64)],
+    ) -> ((i32, i32), Vec<i32>, Vec<i32>) {
+        let positions = ends.iter().map(|(index, end)| {
+            let position = FollowerPosition {
+                leader_epoch: LeaderEpoch(0),
+                log_start_offset: 0,
+                log_end_offset: *end,
+                last_epoch: None,
+            };
+            ((TopicId(Uuid::ONE), *index), position)
+        });
+        let request = session.request(positions.collect(), 18, &SETTINGS);
+        let listed = request.topics.iter().flat_map(|it| &it.partitions);
+        let forgotten = request.forgotten_topics_data.into_iter();
+        (
+            (request.session_id, request.session_epoch),
+            listed.map(|it| it.partition).collect(),
+            forgotten.flat_map(|it| it.partitions).collect(),
+        )
+    }
+
+    fn respond(session: &mut FollowerSession, id: i32) {
+        let response = FetchResponse::default().with_session_id(id);
+        session.read_response(response).unwrap();
+    }
+
+    #[test]
+    fn requests_of_a_session_contain_only_changes() {
+        let mut session = FollowerSession::default();
+        let first = request(&mut session, &[(0, 5), (1, 5), (2, 5), (4, 5)]);
+        assert_eq!(first, ((0, 0), vec![0, 1, 2, 4], vec![]));
+        respond(&mut session, 9);
+        let second = request(&mut session, &[(1, 5), (2, 6), (3, 0)]);
+        assert_eq!(second, ((9, 1), vec![2, 3], vec![0, 4]));
+    }
+
+    #[test]
+    fn a_full_request_replaces_the_session_after_an_error() {
+        let mut session = FollowerSession::default();
+        request(&mut session, &[(0, 5)]);
+        respond(&mut session, 9);
+        let code = ErrorCode::InvalidFetchSessionEpoch;
+        let refused = FetchResponse::default().with_error_code(code.code());
+        assert_eq!(session.read_response(refused).unwrap_err(), code);
+        assert_eq!(request(&mut session, &[(0, 5)]), ((9, 0), vec![0], vec![]));
+    }
+
+    #[test]
+    fn each_partition_comes_first_in_turn_without_a_session() {
+        let mut session = FollowerSession::default();
+        for order in [[0, 1], [1, 0], [0, 1]] {
+            assert_eq!(request(&mut session, &[(0, 5), (1, 5)]).1, order);
+            respond(&mut session, 0);
+        }
+    }
+}

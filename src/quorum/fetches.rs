@@ -1,0 +1,152 @@
+//! What the leader returns to brokers that fetch the metadata log or a snapshot of it. Brokers get
+//! only committed records, so they never have to truncate what they fetched here.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+
+use super::fault::{Fault, IoContext};
+use super::snapshot::{self, SnapshotId};
+use super::{QuorumView, ReplicaProgress};
+use crate::base::{DirectoryId, NodeId};
+use crate::os::clock;
+use crate::os::disk::OpenMode;
+
+/// The most bytes in one response, unless a single batch is larger
+/// (KafkaRaftClient.MAX_FETCH_SIZE_BYTES).
+pub(crate) const FETCH_BYTES_MAX: i32 = 8 << 20;
+/// How long DescribeQuorum lists an observer after its last fetch (LeaderState).
+const OBSERVER_TIMEOUT: Duration = Duration::from_secs(300);
+/// The most observers that DescribeQuorum lists, since any client can claim to be one.
+const OBSERVERS_MAX: usize = 4096;
+
+/// What an observer needs next.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Fetched {
+    Records(Bytes),
+    Snapshot(SnapshotId),
+    /// The observer's log differs from this one, in which the `epoch` ends at `end_offset`.
+    Diverging {
+        epoch: i32,
+        end_offset: i64,
+    },
+}
+
+/// The brokers that have fetched lately, with the time of their last fetch.
+pub(super) type Observers = BTreeMap<NodeId, (Instant, ReplicaProgress)>;
+
+impl QuorumView {
+    /// Continues the log of an observer that ends at `offset` with a batch of `last_epoch`
+    /// (ReplicatedLog.validateOffsetAndEpoch). This waits for the disk.
+    pub(crate) fn fetch(&self, offset: i64, last_epoch: i32) -> Result<Fetched, Fault> {
+        let (start, epoch_end) = {
+            let log = self.shared.log.lock();
+            (log.log_start(), log.end_offset_for_epoch(last_epoch))
+        };
+        let is_deleted = offset < start.offset || last_epoch < start.epoch;
+        if (offset == 0 || is_deleted)
+            && let Some(id) = self.newest_snapshot()?
+        {
+            return Ok(Fetched::Snapshot(id));
+        }
+        let (epoch, end_offset) = epoch_end.unwrap_or((start.epoch, start.offset));
+        if epoch != last_epoch || end_offset < offset {
+            return Ok(Fetched::Diverging { epoch, end_offset });
+        }
+        let records = self.read_committed(offset, FETCH_BYTES_MAX as usize)?;
+        Ok(Fetched::Records(records.unwrap_or_default()))
+    }
+
+    /// Reads a part of a snapshot, and returns it with the size of the whole; `None` if there is no
+    /// such snapshot. This waits for the disk.
+    pub(crate) fn read_snapshot(
+        &self,
+        id: SnapshotId,
+        position: u64,
+        bytes_max: u64,
+    ) -> Result<Option<(Bytes, u64)>, Fault> {
+        let path = self.shared.dir.join(id.file_name());
+        let file = match self.shared.disk.open(&path, OpenMode::Read) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            file => file.context("open", &path)?,
+        };
+        let size = file.len().context("read", &path)?;
+        let len = size.saturating_sub(position).min(bytes_max);
+        let mut bytes = vec![0; usize::try_from(len).unwrap_or(0)];
+        file.read_exact_at(&mut bytes, position.min(size))
+            .context("read", &path)?;
+        Ok(Some((bytes.into(), size)))
+    }
+
+    /// Records the fetch of an observer for DescribeQuorum.
+    pub(crate) fn record_observer(&self, id: NodeId, directory: DirectoryId, offset: i64) {
+        let is_caught_up = offset >= *self.shared.high_watermark.borrow();
+        let mut observers = self.shared.observers.lock();
+        let known = observers.get(&id).map(|(_, known)| known.last_caught_up_ms);
+        if known.is_none() {
+            remove_expired(&mut observers);
+            if id.0 < 0 || observers.len() >= OBSERVERS_MAX {
+                return;
+            }
+        }
+        let now_ms = clock::wall_ms();
+        let progress = ReplicaProgress {
+            id,
+            directory,
+            log_end_offset: offset,
+            last_fetch_ms: now_ms,
+            last_caught_up_ms: if is_caught_up {
+                now_ms
+            } else {
+                known.unwrap_or(-1)
+            },
+        };
+        observers.insert(id, (clock::now(), progress));
+    }
+
+    pub(super) fn observers(&self) -> Vec<ReplicaProgress> {
+        let mut observers = self.shared.observers.lock();
+        remove_expired(&mut observers);
+        observers
+            .values()
+            .map(|(_, progress)| progress.clone())
+            .collect()
+    }
+
+    /// The first offset of the log. This may wait for the disk.
+    pub(crate) fn log_start_offset(&self) -> i64 {
+        self.shared.log.lock().log_start().offset
+    }
+
+    /// The newest snapshot that contains metadata, and not only the first voters.
+    pub(super) fn newest_snapshot(&self) -> Result<Option<SnapshotId>, Fault> {
+        let newest = snapshot::list(self.shared.disk, &self.shared.dir)?.pop();
+        Ok(newest.filter(|id| id.end_offset > 0))
+    }
+
+    /// Reads committed record batches for a broker's fetch, starting with the batch that contains
+    /// `offset`. The result has whole batches: at least one, and more up to `bytes_max`. Returns
+    /// `None` when `offset` is before the log start offset.
+    pub(super) fn read_committed(
+        &self,
+        offset: i64,
+        bytes_max: usize,
+    ) -> Result<Option<Bytes>, Fault> {
+        let committed = *self.shared.high_watermark.borrow();
+        let log = self.shared.log.lock();
+        if offset < log.log_start().offset {
+            return Ok(None);
+        }
+        let (from, until) = (log.index_of_offset(offset), log.index_of_offset(committed));
+        let batches = log.read(from, until, bytes_max)?;
+        let bytes: Vec<u8> = batches.into_iter().flat_map(|(_, bytes)| bytes).collect();
+        Ok(Some(bytes.into()))
+    }
+}
+
+fn remove_expired(observers: &mut Observers) {
+    let now = clock::now();
+    observers.retain(|_, (fetched, _)| now < *fetched + OBSERVER_TIMEOUT);
+}

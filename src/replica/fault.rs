@@ -1,0 +1,90 @@
+//! Why this node cannot carry out an operation on a partition. `api::errors` maps each fault to
+//! Kafka's error code.
+
+use std::sync::Arc;
+
+use crate::log::copied_batches::FollowerAppendError;
+use crate::log::fault::Fault;
+
+/// Why an operation on a partition failed. The partition has already reported failed disk
+/// operations, which take its log directory offline if necessary.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(crate) enum PartitionFault {
+    #[error("this node has no replica of the partition")]
+    NoReplica,
+    #[error("the log directory of the partition is offline")]
+    Offline,
+    #[error("the partition is deleted")]
+    Deleted,
+    #[error("this node is not the leader of the partition")]
+    NotLeader,
+    #[error("the leader epoch in the request is older than the current one")]
+    FencedLeaderEpoch,
+    #[error("the leader epoch in the request is newer than the current one")]
+    UnknownLeaderEpoch,
+    /// Nothing was appended.
+    #[error("fewer replicas are in sync than min.insync.replicas")]
+    NotEnoughReplicas,
+    #[error("the records were appended, but too few replicas are in sync now")]
+    NotEnoughReplicasAfterAppend,
+    #[error("the records were not committed in time")]
+    CommitTimedOut,
+    #[error("the offset is not between 0 and the high watermark")]
+    OffsetOutOfRange,
+    #[error("the log cannot be read")]
+    Read(#[source] Arc<Fault>),
+    /// The log is as it was before. [`Fault::is_transient`] tells whether a later attempt can
+    /// succeed, for example once the disk has space again.
+    #[error("the log cannot be written")]
+    Write(#[source] Arc<Fault>),
+    /// The panic has already been logged.
+    #[error("the operation panicked")]
+    Panicked,
+}
+
+/// Why a follower did not apply a response of its leader. It fetches again after a delay.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum FollowerFault {
+    #[error("the leader or the log has changed since the request")]
+    Outdated,
+    #[error("the response contains no complete batch")]
+    IncompleteBatch,
+    #[error("a batch has a newer leader epoch than its sender")]
+    NewerEpoch,
+    #[error("the leader refuses the fetch offset, but its log suggests no other one")]
+    NoCommonOffset,
+    #[error(transparent)]
+    Batch(FollowerAppendError),
+    #[error(transparent)]
+    Partition(#[from] PartitionFault),
+}
+
+/// Why a replica is not moved to another log directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum DirMoveFault {
+    #[error("the topic name is too long for the directory of a future log")]
+    NameTooLong,
+    #[error("the path is no log directory of this node")]
+    UnknownDir,
+    #[error("a log directory is offline")]
+    Offline,
+    /// The partition will be created in the requested directory if it moves to this node.
+    #[error("this node has no replica of the partition")]
+    NoReplica,
+    /// The partition will be created in the requested directory if it is created on this node.
+    #[error("the partition does not exist")]
+    UnknownPartition,
+    /// The cause has already been logged.
+    #[error("the future log cannot be created")]
+    NotStarted,
+}
+
+impl PartitionFault {
+    pub(super) fn read(fault: Fault) -> Self {
+        Self::Read(Arc::new(fault))
+    }
+
+    pub(super) fn write(fault: Fault) -> Self {
+        Self::Write(Arc::new(fault))
+    }
+}

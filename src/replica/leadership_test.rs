@@ -1,0 +1,365 @@
+//! Stories of one partition with the replicas 1, 2 and 3, as node 1 sees them.
+
+use std::time::{Duration, Instant};
+
+use super::follower_progress::FollowerFetch;
+use super::isr::{IsrLimits, LeaderAndIsr};
+use super::leadership::{Leadership, LogEnd};
+use crate::base::{LeaderEpoch, NodeId, PartitionEpoch};
+use crate::metadata::image::MetadataImage;
+use crate::metadata::record::RegisterBrokerRecord;
+use crate::os::clock;
+use crate::protocol::alter_partition::IsrDecision;
+
+const BROKER_EPOCH: i64 = 100;
+
+struct Story {
+    leadership: Leadership,
+    image: MetadataImage,
+    end: i64,
+    now: Instant,
+}
+
+fn nodes(ids: &[i32]) -> Vec<NodeId> {
+    ids.iter().copied().map(NodeId).collect()
+}
+
+/// Node 1 leads in epoch 0. Two replicas must be in sync, and a follower may lag for 30 seconds.
+fn story(isr: &[i32]) -> Story {
+    let mut story = Story {
+        leadership: Leadership::new(NodeId(1), 0),
+        image: MetadataImage::default(),
+        end: 0,
+        now: clock::now(),
+    };
+    (1..=3).for_each(|id| story.registers(id, BROKER_EPOCH, false));
+    story.elects(1, isr);
+    story
+}
+
+impl Story {
+    fn log_end(&self) -> LogEnd {
+        LogEnd {
+            offset: self.end,
+            visible_offset: self.end,
+        }
+    }
+
+    fn state(&self) -> LeaderAndIsr {
+        LeaderAndIsr::clone(self.leadership.state())
+    }
+
+    fn registers(&mut self, id: i32, broker_epoch: i64, fenced: bool) {
+        let record = RegisterBrokerRecord {
+            broker_id: NodeId(id),
+            broker_epoch,
+            fenced,
+            ..Default::default()
+        };
+        self.image.replay(&record.into()).unwrap();
+        let _ = self
+            .leadership
+            .apply_brokers(&self.image.brokers, self.log_end());
+    }
+
+    fn applies(&mut self, state: LeaderAndIsr) {
+        let (brokers, end) = (&self.image.brokers, self.log_end());
+        let _ = self
+            .leadership
+            .apply_metadata(state, brokers, end, self.now);
+    }
+
+    fn next_state(&self, isr: &[i32]) -> LeaderAndIsr {
+        LeaderAndIsr {
+            partition_epoch: PartitionEpoch(self.state().partition_epoch.0 + 1),
+            replicas: nodes(&[1, 2, 3]),
+            isr: nodes(isr),
+            limits: IsrLimits {
+                min_in_sync: 2,
+                lag_max: Duration::from_secs(30),
+            },
+            ..self.state()
+        }
+    }
+
+    fn elects(&mut self, leader: i32, isr: &[i32]) {
+        self.applies(LeaderAndIsr {
+            leader: NodeId(leader),
+            leader_epoch: LeaderEpoch(self.state().leader_epoch.0 + 1),
+            ..self.next_state(isr)
+        });
+    }
+
+    fn appends(&mut self, records: i64) {
+        self.end += records;
+        let _ = self.leadership.appended(self.log_end());
+    }
+
+    fn fetch(&self, id: i32, offset: i64) -> FollowerFetch {
+        FollowerFetch {
+            follower: NodeId(id),
+            broker_epoch: BROKER_EPOCH,
+            log_start_offset: 0,
+            log_end_offset: offset,
+            received: self.now,
+        }
+    }
+
+    fn accepts(&mut self, fetch: FollowerFetch) -> bool {
+        let (epoch, end) = (self.state().leader_epoch, self.log_end());
+        self.leadership.fetched(&fetch, epoch, end).is_ok()
+    }
+
+    fn fetches(&mut self, id: i32, offset: i64) {
+        assert!(self.accepts(self.fetch(id, offset)));
+    }
+
+    fn sleeps(&mut self, seconds: u64) {
+        self.now += Duration::from_secs(seconds);
+        let _ = self.leadership.check_lag(self.log_end(), self.now);
+    }
+
+    fn controller_decides(&mut self, decision: IsrDecision) {
+        let (proposal, end) = (self.leadership.proposal().unwrap().clone(), self.log_end());
+        let _ = self
+            .leadership
+            .isr_decided(&proposal, decision, end, self.now);
+    }
+
+    fn controller_accepts(&mut self) {
+        let next = self.next_state(&self.proposed());
+        self.controller_decides(IsrDecision::Accepted {
+            leader_epoch: next.leader_epoch,
+            partition_epoch: next.partition_epoch,
+            isr: next.isr,
+        });
+    }
+
+    fn leader_commits(&mut self, offset: i64, epoch: i32) {
+        let _ = self
+            .leadership
+            .leader_committed(offset, LeaderEpoch(epoch), self.log_end());
+    }
+
+    fn proposed(&self) -> Vec<i32> {
+        let proposal = self.leadership.proposal().into_iter();
+        proposal
+            .flat_map(|it| &it.members)
+            .map(|it| it.0.0)
+            .collect()
+    }
+
+    /// Checks the high watermark and the proposed ISR, which is empty without a proposal.
+    #[track_caller]
+    fn expect(&self, high_watermark: i64, proposed: &[i32]) {
+        let found = (self.leadership.high_watermark(), self.proposed());
+        assert_eq!(found, (high_watermark, proposed.to_vec()));
+    }
+}
+
+#[test]
+fn a_sole_replica_commits_what_it_appends() {
+    let mut it = story(&[1]);
+    it.applies(LeaderAndIsr {
+        replicas: nodes(&[1]),
+        ..it.next_state(&[1])
+    });
+    it.appends(7);
+    it.expect(7, &[]);
+}
+
+#[test]
+fn the_slowest_member_determines_a_high_watermark_that_never_falls() {
+    let mut it = story(&[1, 2, 3]);
+    it.appends(10);
+    it.fetches(2, 10);
+    it.expect(0, &[]);
+    it.fetches(3, 6);
+    it.expect(6, &[]);
+    it.fetches(3, 4);
+    it.expect(6, &[]);
+}
+
+#[test]
+fn a_silent_follower_counts_until_the_controller_has_removed_it() {
+    let mut it = story(&[1, 2, 3]);
+    it.appends(10);
+    it.fetches(2, 10);
+    it.sleeps(30);
+    it.expect(0, &[]);
+    it.sleeps(1);
+    it.expect(0, &[1, 2]);
+    it.controller_accepts();
+    it.expect(10, &[]);
+}
+
+#[test]
+fn a_steady_follower_stays_in_sync_and_a_slow_one_does_not() {
+    let mut it = story(&[1, 2, 3]);
+    for round in 0..4 {
+        it.appends(10);
+        it.fetches(2, it.end - 10);
+        it.fetches(3, round);
+        it.sleeps(10);
+    }
+    it.expect(3, &[1, 2]);
+}
+
+#[test]
+fn nothing_is_committed_below_the_minimum_isr() {
+    let mut it = story(&[1]);
+    it.appends(10);
+    it.fetches(2, 0);
+    it.expect(0, &[]);
+    it.fetches(2, 10);
+    it.expect(0, &[1, 2]);
+    it.controller_accepts();
+    it.expect(10, &[]);
+}
+
+#[test]
+fn a_follower_joins_under_constant_appends() {
+    let mut it = story(&[1, 2]);
+    for _ in 0..3 {
+        it.appends(10);
+        it.fetches(2, it.end);
+        it.fetches(3, it.end - 10);
+    }
+    it.expect(20, &[1, 2, 3]);
+}
+
+#[test]
+fn a_proposed_member_counts_until_its_refusal_is_certain() {
+    let mut it = story(&[1, 2]);
+    it.fetches(3, 0);
+    it.registers(3, BROKER_EPOCH, true);
+    it.appends(10);
+    it.fetches(2, 10);
+    it.controller_decides(IsrDecision::Outdated);
+    it.applies(it.state());
+    it.expect(0, &[1, 2, 3]);
+    it.applies(it.next_state(&[1, 2]));
+    it.expect(10, &[]);
+}
+
+#[test]
+fn an_ineligible_follower_is_proposed_again_after_its_next_fetch() {
+    let mut it = story(&[1, 2]);
+    it.fetches(3, 0);
+    it.controller_decides(IsrDecision::Ineligible);
+    it.expect(0, &[]);
+    it.fetches(3, 0);
+    it.expect(0, &[1, 2, 3]);
+}
+
+#[test]
+fn a_fenced_follower_is_proposed_as_soon_as_it_is_unfenced() {
+    let mut it = story(&[1, 2]);
+    it.registers(3, BROKER_EPOCH, true);
+    it.fetches(3, 0);
+    it.expect(0, &[]);
+    it.registers(3, BROKER_EPOCH, false);
+    it.expect(0, &[1, 2, 3]);
+}
+
+#[test]
+fn fetches_from_before_a_restart_prove_nothing() {
+    let mut it = story(&[1, 2]);
+    it.registers(3, BROKER_EPOCH, true);
+    it.fetches(3, 0);
+    it.registers(3, BROKER_EPOCH + 1, false);
+    assert!(!it.accepts(it.fetch(3, 0)));
+    it.expect(0, &[]);
+}
+
+#[test]
+fn a_follower_that_the_controller_removes_delays_no_commit() {
+    let mut it = story(&[1, 2, 3]);
+    it.fetches(3, 0);
+    it.appends(10);
+    it.fetches(2, 10);
+    it.applies(it.next_state(&[1, 2]));
+    it.expect(10, &[]);
+}
+
+#[test]
+fn metadata_does_not_undo_a_newer_response_of_the_controller() {
+    let mut it = story(&[1, 2]);
+    let old = it.state();
+    it.fetches(3, 0);
+    it.controller_accepts();
+    it.applies(old);
+    assert_eq!(it.state().isr, nodes(&[1, 2, 3]));
+}
+
+#[test]
+fn a_frozen_leader_acknowledges_nothing_that_its_successor_replaced() {
+    let mut it = story(&[1, 2, 3]);
+    it.appends(10);
+    it.fetches(3, 10);
+    it.sleeps(60);
+    it.controller_decides(IsrDecision::Outdated);
+    assert!(!it.leadership.is_committed(10, LeaderEpoch(0)).unwrap());
+    it.elects(2, &[2, 3]);
+    it.leader_commits(10, 1);
+    it.expect(10, &[]);
+    assert!(it.leadership.is_committed(10, LeaderEpoch(0)).is_err());
+    it.elects(1, &[1, 2, 3]);
+    assert!(it.leadership.is_committed(10, LeaderEpoch(0)).is_err());
+}
+
+#[test]
+fn a_new_epoch_of_the_same_leader_needs_new_fetches_and_commits_older_records() {
+    let mut it = story(&[1, 2, 3]);
+    it.appends(10);
+    it.fetches(2, 10);
+    it.elects(1, &[1, 2]);
+    let (late, end) = (it.fetch(2, 10), it.log_end());
+    assert!(it.leadership.fetched(&late, LeaderEpoch(0), end).is_err());
+    assert!(it.leadership.is_high_watermark_behind());
+    it.fetches(2, 10);
+    assert!(!it.leadership.is_high_watermark_behind());
+    assert!(it.leadership.is_committed(10, LeaderEpoch(0)).unwrap());
+}
+
+#[test]
+fn the_high_watermark_of_a_follower_stays_within_its_log() {
+    let mut it = story(&[1, 2, 3]);
+    it.elects(2, &[1, 2, 3]);
+    it.appends(10);
+    it.leader_commits(50, 0);
+    it.expect(0, &[]);
+    it.leader_commits(50, 1);
+    it.expect(10, &[]);
+    for (start, end) in [(0, 4), (70, 70)] {
+        it.end = end;
+        let _ = it.leadership.truncated(start, it.log_end());
+        it.expect(end, &[]);
+    }
+}
+
+#[test]
+fn the_low_watermark_ignores_fenced_brokers() {
+    let mut it = story(&[1, 2, 3]);
+    it.appends(10);
+    assert!(it.accepts(FollowerFetch {
+        log_start_offset: 5,
+        ..it.fetch(2, 10)
+    }));
+    it.fetches(3, 10);
+    assert_eq!(it.leadership.low_watermark(8).unwrap(), 0);
+    it.registers(3, BROKER_EPOCH, true);
+    assert_eq!(it.leadership.low_watermark(8).unwrap(), 5);
+}
+
+#[test]
+fn only_a_member_of_the_isr_that_did_not_just_lead_expects_its_election() {
+    let mut it = story(&[1, 2, 3]);
+    it.elects(2, &[1, 2, 3]);
+    it.applies(it.next_state(&[1, 2, 3]));
+    assert!(!it.leadership.may_have_been_elected());
+    it.elects(3, &[1, 2, 3]);
+    assert!(it.leadership.may_have_been_elected());
+    it.applies(it.next_state(&[2, 3]));
+    assert!(!it.leadership.may_have_been_elected());
+}

@@ -1,0 +1,211 @@
+//! The fields of X.509 certificates that decide about keys, names and trust.
+//!
+//! rustls parses only certificates of version 3 and keeps their names to itself, while `openssl x509
+//! -req` writes version 1 unless it is told otherwise.
+
+use super::asn1::{self, Malformed, Reader, Value, explicit, implicit};
+
+/// The fields of one certificate; they borrow from its encoding.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Certificate<'a> {
+    /// 1, 2 or 3. Only version 3 has extensions.
+    pub(super) version: u32,
+    /// The encoded name of the owner.
+    pub(super) subject: &'a [u8],
+    /// The encoded name of the signer.
+    pub(super) issuer: &'a [u8],
+    /// The first and the last second of validity, since 1970.
+    pub(super) valid_seconds: (i64, i64),
+    /// The encoded SubjectPublicKeyInfo.
+    pub(super) public_key: &'a [u8],
+    /// The part that is signed.
+    pub(super) signed_part: &'a [u8],
+    /// The content of the AlgorithmIdentifier of the signature.
+    pub(super) signature_algorithm: &'a [u8],
+    pub(super) signature: &'a [u8],
+    extensions: Option<Value<'a>>,
+}
+
+impl<'a> Certificate<'a> {
+    pub(super) fn parse(der: &'a [u8]) -> Result<Self, Malformed> {
+        let mut outer = Reader::new(der).sequence()?;
+        let signed = outer.expect(asn1::SEQUENCE)?;
+        let signature_algorithm = outer.expect(asn1::SEQUENCE)?.content;
+        let signature = bits(outer.expect(asn1::BIT_STRING)?)?;
+
+        let mut fields = signed.reader();
+        let version = match fields.optional(explicit(0))? {
+            Some(version) => version.reader().small_integer()? + 1,
+            None => 1,
+        };
+        fields.expect(asn1::INTEGER)?; // serial number
+        fields.sequence()?; // signature algorithm, repeated outside
+        let issuer = fields.expect(asn1::SEQUENCE)?.encoding;
+        let mut validity = fields.sequence()?;
+        let valid_seconds = (time(validity.value()?)?, time(validity.value()?)?);
+        let subject = fields.expect(asn1::SEQUENCE)?.encoding;
+        let public_key = fields.expect(asn1::SEQUENCE)?.encoding;
+        let mut extensions = None;
+        while !fields.is_at_end() {
+            let field = fields.value()?;
+            if field.tag == explicit(3) {
+                extensions = Some(field.reader().expect(asn1::SEQUENCE)?);
+            }
+        }
+        Ok(Self {
+            version,
+            subject,
+            issuer,
+            valid_seconds,
+            public_key,
+            signed_part: signed.encoding,
+            signature_algorithm,
+            signature,
+            extensions,
+        })
+    }
+
+    /// The names in the extension `subjectAltName`, in the order of the certificate.
+    pub(super) fn alternative_names(&self) -> Vec<AlternativeName<'a>> {
+        self.parse_alternative_names().unwrap_or_default()
+    }
+
+    fn parse_alternative_names(&self) -> Result<Vec<AlternativeName<'a>>, Malformed> {
+        let Some(extensions) = self.extensions else {
+            return Ok(Vec::new());
+        };
+        let mut extensions = extensions.reader();
+        while !extensions.is_at_end() {
+            let mut extension = extensions.sequence()?;
+            if extension.oid()? != SUBJECT_ALT_NAME {
+                continue;
+            }
+            extension.optional(asn1::BOOLEAN)?;
+            let mut names =
+                Reader::new(extension.expect(asn1::OCTET_STRING)?.content).sequence()?;
+            let mut found = Vec::new();
+            while !names.is_at_end() {
+                let name = names.value()?;
+                found.push(AlternativeName {
+                    kind: name.tag & 0x1f,
+                    content: name.content,
+                });
+            }
+            return Ok(found);
+        }
+        Ok(Vec::new())
+    }
+
+    /// The last common name of the owner, which host names are compared with if the certificate
+    /// has no alternative name for a host.
+    pub(super) fn common_name(&self) -> Option<&'a str> {
+        let mut found = None;
+        let mut names = Reader::new(self.subject).sequence().ok()?;
+        while let Ok(set) = names.expect(asn1::SET) {
+            let mut attribute = set.reader().sequence().ok()?;
+            if attribute.oid().ok()? == COMMON_NAME {
+                found = std::str::from_utf8(attribute.value().ok()?.content).ok();
+            }
+        }
+        found
+    }
+}
+
+/// One name of the extension `subjectAltName`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct AlternativeName<'a> {
+    /// The number of the choice in `GeneralName`.
+    pub(super) kind: u8,
+    pub(super) content: &'a [u8],
+}
+
+impl AlternativeName<'_> {
+    pub(super) const DNS_NAME: u8 = implicit(2) & 0x1f;
+    pub(super) const IP_ADDRESS: u8 = implicit(7) & 0x1f;
+}
+
+const SUBJECT_ALT_NAME: &[u8] = &[0x55, 0x1d, 0x11];
+const COMMON_NAME: &[u8] = &[0x55, 0x04, 0x03];
+
+/// The bytes of a bit string that has a multiple of eight bits.
+pub(super) fn bits(value: Value<'_>) -> Result<&[u8], Malformed> {
+    match value.content.split_first() {
+        Some((0, bytes)) => Ok(bytes),
+        _ => Err(Malformed),
+    }
+}
+
+/// Parses `YYMMDDhhmmssZ` or `YYYYMMDDhhmmssZ` into seconds since 1970.
+fn time(value: Value<'_>) -> Result<i64, Malformed> {
+    let text = std::str::from_utf8(value.content).map_err(|_| Malformed)?;
+    let digits = text.strip_suffix('Z').ok_or(Malformed)?;
+    let year_length = match value.tag {
+        asn1::UTC_TIME => 2,
+        asn1::GENERALIZED_TIME => 4,
+        _ => return Err(Malformed),
+    };
+    if digits.len() != year_length + 10 || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
+        return Err(Malformed);
+    }
+    let number = |from: usize, to: usize| {
+        let digits = digits.get(from..to).ok_or(Malformed)?;
+        digits.parse::<i64>().map_err(|_| Malformed)
+    };
+    let year = match number(0, year_length)? {
+        // Two digits stand for 1950 to 2049 (RFC 5280).
+        year if year_length == 4 => year,
+        year @ 50.. => 1900 + year,
+        year => 2000 + year,
+    };
+    let part = |at: usize| number(year_length + at, year_length + at + 2);
+    let (month, day) = (part(0)?, part(2)?);
+    if !(1..=12).contains(&month) || !(1..=31).contains(&day) {
+        return Err(Malformed);
+    }
+    Ok(days_since_1970(year, month, day) * 86_400 + part(4)? * 3600 + part(6)? * 60 + part(8)?)
+}
+
+/// The days from 1970-01-01 to a date of the Gregorian calendar.
+fn days_since_1970(year: i64, month: i64, day: i64) -> i64 {
+    // Years that begin in March have their leap day at the end.
+    let (year, month) = if month > 2 {
+        (year, month - 3)
+    } else {
+        (year - 1, month + 9)
+    };
+    let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
+    year * 365 + leap_days + (month * 153 + 2) / 5 + day - 1 - 719_468
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn seconds(tag: u8, text: &str) -> Result<i64, Malformed> {
+        time(Value {
+            tag,
+            content: text.as_bytes(),
+            encoding: &[],
+        })
+    }
+
+    #[test]
+    fn times_have_years_of_two_or_four_digits() {
+        assert_eq!(seconds(asn1::UTC_TIME, "700101000000Z"), Ok(0));
+        assert_eq!(seconds(asn1::UTC_TIME, "260228235959Z"), Ok(1_772_323_199));
+        assert_eq!(seconds(asn1::UTC_TIME, "500101000000Z"), Ok(-631_152_000));
+        assert_eq!(
+            seconds(asn1::GENERALIZED_TIME, "20500301000000Z"),
+            Ok(2_529_705_600)
+        );
+        for text in [
+            "",
+            "7001010000Z",
+            "700101000000",
+            "701301000000Z",
+            "+00101000000Z",
+        ] {
+            assert_eq!(seconds(asn1::UTC_TIME, text), Err(Malformed), "{text}");
+        }
+    }
+}

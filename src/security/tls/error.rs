@@ -1,0 +1,100 @@
+//! Why the TLS options of a listener or a client cannot be used.
+
+use std::fmt;
+use std::io;
+
+use super::identity::IncompatibleStore;
+use super::mapping::InvalidRule;
+use super::store::StoreError;
+use crate::config::ConfigError;
+
+/// Whether a store contains the keys of this side or the certificates that it trusts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StoreRole {
+    Key,
+    Trust,
+}
+
+impl fmt::Display for StoreRole {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Key => "keystore",
+            Self::Trust => "truststore",
+        })
+    }
+}
+
+/// Why TLS cannot be used as configured. The texts name the file and what to change.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TlsError {
+    #[error(transparent)]
+    Options(#[from] ConfigError),
+    #[error(
+        "it has no private key: set ssl.keystore.location and ssl.keystore.password, or \
+         ssl.keystore.key and ssl.keystore.certificate.chain with ssl.keystore.type=PEM"
+    )]
+    NoKeyStore,
+    #[error("Failed to load SSL {role} {path}: {source}")]
+    Unreadable {
+        role: StoreRole,
+        path: String,
+        source: io::Error,
+    },
+    #[error("Failed to load SSL {role} {place}: {source}")]
+    Store {
+        role: StoreRole,
+        /// The file with its type, or the option.
+        place: String,
+        source: StoreError,
+    },
+    #[error("the keystore contains no private key: it may be a truststore")]
+    NoKey,
+    #[error("the private key {alias:?} of the keystore has no certificate")]
+    NoCertificate { alias: String },
+    #[error("the private key {alias:?} of the keystore does not belong to its certificate")]
+    KeyMismatch { alias: String },
+    #[error("the private key {alias:?} of the keystore cannot be used for TLS: {source}")]
+    UnusableKey {
+        alias: String,
+        source: rustls::Error,
+    },
+    #[error("the certificate {alias:?} of the keystore is damaged")]
+    InvalidCertificate { alias: String },
+    #[error(
+        "no certificate is trusted: set ssl.truststore.location to a truststore that contains one"
+    )]
+    NoTrust,
+    #[error(
+        "ssl.enabled.protocols allows neither TLSv1.2 nor TLSv1.3, the versions that are supported: \
+         {0}"
+    )]
+    NoProtocol(String),
+    #[error(
+        "ssl.cipher.suites contains none that is supported and fits ssl.enabled.protocols: {0}"
+    )]
+    NoCipherSuite(String),
+    #[error(transparent)]
+    Incompatible(#[from] IncompatibleStore),
+    #[error("ssl.principal.mapping.rules: {0}")]
+    MappingRules(#[from] InvalidRule),
+    #[error(transparent)]
+    Rustls(#[from] rustls::Error),
+}
+
+impl TlsError {
+    /// The error as Kafka returns it for a change of options: its text begins with the name of a
+    /// Java class.
+    pub(crate) fn to_config_error(&self) -> ConfigError {
+        let class = if matches!(self, Self::Incompatible(_)) {
+            "config.ConfigException"
+        } else if matches!(self, Self::Options(_)) {
+            "errors.InvalidConfigurationException"
+        } else {
+            "KafkaException"
+        };
+        ConfigError::invalid_config(format!(
+            "Validation of dynamic config update of SSLFactory failed: org.apache.kafka.common.\
+             {class}: {self}"
+        ))
+    }
+}

@@ -1,0 +1,191 @@
+//! The contents of key stores and trust stores, whatever their format.
+
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
+
+use super::asn1::Malformed;
+use super::pbe::{self, Effort};
+use super::{jks, pem, pkcs12};
+
+/// The private keys and certificates of one store.
+#[derive(Debug, Default)]
+pub(super) struct KeyStore {
+    pub(super) keys: Vec<KeyEntry>,
+    pub(super) trusted: Vec<TrustedCertificate>,
+}
+
+/// A private key with the certificates that prove it, those of the signers last.
+#[derive(Debug)]
+pub(super) struct KeyEntry {
+    pub(super) alias: String,
+    pub(super) key: PrivateKeyDer<'static>,
+    pub(super) chain: Vec<CertificateDer<'static>>,
+}
+
+/// A certificate that is trusted to sign others.
+#[derive(Debug)]
+pub(super) struct TrustedCertificate {
+    pub(super) alias: String,
+    pub(super) certificate: CertificateDer<'static>,
+}
+
+impl KeyStore {
+    /// The certificates that Java trusts if this is a trust store: the trusted ones, and those that
+    /// belong to a private key.
+    pub(super) fn anchors(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
+        let trusted = self.trusted.iter().map(|entry| &entry.certificate);
+        let own = self.keys.iter().filter_map(|entry| entry.chain.first());
+        trusted.chain(own)
+    }
+}
+
+/// Why the content of a store cannot be used. The texts say what to change.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum StoreError {
+    #[error("the type is not supported: use PKCS12, JKS or PEM")]
+    UnknownType,
+    #[error("it is neither a PKCS12 nor a JKS file")]
+    UnknownFormat,
+    #[error("it is a PEM file: set the type to PEM")]
+    IsPem,
+    #[error("it contains no PEM data: set the type to the one of the file, PKCS12 or JKS")]
+    NoPem,
+    #[error("it is damaged or incomplete")]
+    Damaged,
+    #[error(transparent)]
+    Block(#[from] InvalidBlock),
+    #[error("keystore password was incorrect")]
+    WrongPassword,
+    #[error("the password does not decrypt the private key: set ssl.key.password")]
+    WrongKeyPassword,
+    #[error("its content is encrypted: set the password")]
+    PasswordMissing,
+    #[error("the private key is encrypted: set ssl.key.password")]
+    KeyPasswordMissing,
+    #[error(
+        "it uses the encryption {0}, which is not supported: `openssl pkcs8 -topk8` and `keytool \
+             -importkeystore` write a supported one"
+    )]
+    UnsupportedEncryption(String),
+    #[error("its passwords take too many iterations to check")]
+    TooExpensive,
+    #[error("it contains no private key")]
+    NoKey,
+    #[error("it contains {0} private keys in place of one")]
+    SeveralKeys(usize),
+    #[error("it contains no certificate")]
+    NoCertificate,
+}
+
+pub(crate) use super::pem::InvalidBlock;
+
+impl From<Malformed> for StoreError {
+    fn from(_: Malformed) -> Self {
+        Self::Damaged
+    }
+}
+
+/// Reads a PKCS#12 or JKS file. Java also recognizes either format, whatever type is set.
+///
+/// Without a password, the integrity of the file is not checked.
+pub(super) fn read_binary(
+    file: &[u8],
+    password: Option<&str>,
+    key_password: Option<&str>,
+) -> Result<KeyStore, StoreError> {
+    let key_password = key_password.or(password);
+    match file {
+        _ if jks::is_jks(file) => jks::read(file, password, key_password),
+        [super::asn1::SEQUENCE, ..] => pkcs12::read(file, password, key_password),
+        _ if pem::is_pem(file) => Err(StoreError::IsPem),
+        _ => Err(StoreError::UnknownFormat),
+    }
+}
+
+/// Reads a private key and its certificates from PEM texts, which can be the same.
+pub(super) fn read_pem_key(
+    key: &str,
+    chain: &str,
+    key_password: Option<&str>,
+) -> Result<KeyStore, StoreError> {
+    let mut keys = Vec::new();
+    for block in pem_blocks(key)? {
+        keys.extend(private_key(block, key_password)?);
+    }
+    let count = keys.len();
+    let (Some(key), 1) = (keys.pop(), count) else {
+        return Err(match count {
+            0 => StoreError::NoKey,
+            _ => StoreError::SeveralKeys(count),
+        });
+    };
+    let entry = KeyEntry {
+        alias: "kafka".to_owned(),
+        key,
+        chain: certificates(chain)?,
+    };
+    Ok(KeyStore {
+        keys: vec![entry],
+        trusted: Vec::new(),
+    })
+}
+
+/// Reads trusted certificates from a PEM text.
+pub(super) fn read_pem_trust(text: &str) -> Result<KeyStore, StoreError> {
+    let named = certificates(text)?.into_iter().enumerate();
+    let trusted = named.map(|(at, certificate)| TrustedCertificate {
+        alias: format!("kafka{at}"),
+        certificate,
+    });
+    Ok(KeyStore {
+        keys: Vec::new(),
+        trusted: trusted.collect(),
+    })
+}
+
+fn pem_blocks(text: &str) -> Result<Vec<pem::Block<'_>>, StoreError> {
+    let blocks = pem::parse(text)?;
+    if blocks.is_empty() {
+        Err(StoreError::NoPem)
+    } else {
+        Ok(blocks)
+    }
+}
+
+fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, StoreError> {
+    let is_certificate = |block: &pem::Block<'_>| {
+        ["CERTIFICATE", "X509 CERTIFICATE", "TRUSTED CERTIFICATE"].contains(&block.label)
+    };
+    let blocks = pem_blocks(text)?.into_iter().filter(is_certificate);
+    let found: Vec<_> = blocks.map(|block| block.content.into()).collect();
+    if found.is_empty() {
+        Err(StoreError::NoCertificate)
+    } else {
+        Ok(found)
+    }
+}
+
+/// The private key in a PEM block; `None` if the block contains something else.
+fn private_key(
+    block: pem::Block<'_>,
+    password: Option<&str>,
+) -> Result<Option<PrivateKeyDer<'static>>, StoreError> {
+    if block.has_openssl_encryption {
+        let method = "of OpenSSL's own PEM format".to_owned();
+        return Err(StoreError::UnsupportedEncryption(method));
+    }
+    Ok(match block.label {
+        "PRIVATE KEY" => Some(PrivatePkcs8KeyDer::from(block.content).into()),
+        "RSA PRIVATE KEY" => Some(PrivateKeyDer::Pkcs1(block.content.into())),
+        "EC PRIVATE KEY" => Some(PrivateKeyDer::Sec1(block.content.into())),
+        "ENCRYPTED PRIVATE KEY" => {
+            let password = password.ok_or(StoreError::KeyPasswordMissing)?;
+            let key = pbe::decrypt_key(&block.content, password, &mut Effort::default())?;
+            Some(PrivatePkcs8KeyDer::from(key).into())
+        }
+        _ => None,
+    })
+}
+
+#[cfg(test)]
+#[path = "store_test.rs"]
+mod tests;

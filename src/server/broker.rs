@@ -1,0 +1,182 @@
+//! The broker of a node: it registers, opens its logs, is unfenced, and then serves clients.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tracing::error;
+
+use super::fault::Fault;
+use super::lifecycle::Lifecycle;
+use super::listeners::BoundListeners;
+use super::parts::NodeParts;
+use super::publish::{BrokerParts, Publisher};
+use super::{assignments, registration, settings, unsupported};
+use crate::api::ApiDispatcher;
+use crate::api::context::BrokerServices;
+use crate::api::fetch_session::FetchSessionCache;
+use crate::client::ControllerRoute;
+use crate::coordinator::group::MetadataView;
+use crate::coordinator::group_coordinator::GroupCoordinator;
+use crate::coordinator::txn_coordinator::TxnCoordinator;
+use crate::log::dirs::LogDirs;
+use crate::os::clock;
+use crate::os::tasks::{self, Tasks};
+use crate::replica::manager::ReplicaManager;
+
+/// How long a broker keeps responding after its leaderships have moved. The responses name the new
+/// leaders, which clients reach sooner than after a closed connection.
+const REDIRECTION_TIME: Duration = Duration::from_millis(100);
+
+/// A broker that serves clients.
+pub(super) struct Broker {
+    pub(super) replicas: Arc<ReplicaManager>,
+    epoch: i64,
+    lifecycle: Lifecycle,
+    listener_tasks: Tasks,
+}
+
+impl Broker {
+    pub(super) async fn start(
+        node: &NodeParts,
+        route: &ControllerRoute,
+        dirs: LogDirs,
+        listeners: BoundListeners,
+        controller_registered: Option<oneshot::Receiver<()>>,
+    ) -> Result<Self, Fault> {
+        let config = node.options.startup_config();
+        let channel = route.channel();
+        let epoch = registration::register_broker(
+            node,
+            &channel,
+            &listeners.advertised,
+            &dirs,
+            controller_registered,
+        )
+        .await?;
+        let replicas = Arc::new(ReplicaManager::new(node.id, node.options.clone(), dirs));
+        let groups = new_group_coordinator(node, &replicas);
+        let brokers = settings::connector(&node.options, &config.endpoints.inter_broker);
+        let images = node.quorum.image();
+        let transactions = Arc::new(TxnCoordinator::new(
+            config,
+            replicas.clone(),
+            groups.clone(),
+            &brokers,
+            Arc::new(move || images.borrow().image.clone()),
+            node.tasks.clone(),
+        ));
+        let parts = BrokerParts {
+            replicas: replicas.clone(),
+            groups: groups.clone(),
+            transactions: transactions.clone(),
+        };
+        let (publisher, updates) = Publisher::start(node, Some(parts)).await;
+        let mut lifecycle = Lifecycle::start(node, channel, epoch);
+
+        let image = node.applied.borrow().image.clone();
+        unsupported::warn_of_unsupported_features(config, &image);
+        let (loading, known) = (replicas.clone(), image.clone());
+        let loaded = tasks::spawn_blocking(move || loading.load_logs(&known)).await;
+        loaded.map_err(|_| Fault::Option("opening the logs crashed, which is a bug".into()))?;
+        if !replicas.has_required_dirs() {
+            return Err(Fault::Option("a required log directory has failed".into()));
+        }
+        replicas.start_background_tasks(&node.tasks);
+        replicas.start_replication(epoch, brokers, route.channel(), &node.tasks);
+        groups.start(&image);
+        transactions.start(&image);
+        publisher.run(updates, &node.tasks);
+        assignments::report_directories(
+            node,
+            route.channel(),
+            epoch,
+            &replicas,
+            lifecycle.failed_directories(),
+        );
+        lifecycle.unfence().await;
+
+        let listener_tasks = Tasks::new();
+        let services = BrokerServices {
+            node: node.services(node.applied.subscribe(), &listener_tasks),
+            broker_epoch: epoch,
+            controller: route.channel(),
+            replicas: replicas.clone(),
+            groups,
+            transactions,
+            producer_ids: Default::default(),
+            reachability: Default::default(),
+            fetch_sessions: FetchSessionCache::new(
+                config.max_incremental_fetch_session_cache_slots,
+            ),
+        };
+        listeners.serve(
+            ApiDispatcher::Broker(Arc::new(services)),
+            node,
+            &listener_tasks,
+        );
+        Ok(Self {
+            replicas,
+            epoch,
+            lifecycle,
+            listener_tasks,
+        })
+    }
+
+    /// Moves leaderships to other brokers, sends pending responses and closes the listeners.
+    pub(super) async fn leave(&mut self, node: &NodeParts) {
+        let is_alone = node
+            .applied
+            .borrow()
+            .image
+            .alive_brokers()
+            .all(|it| it.id == node.id);
+        if is_alone {
+            // No other broker can take over, so pending requests finish while this one leads.
+            self.listener_tasks.stop_and_wait().await;
+        }
+        if node.options.startup_config().controlled_shutdown_enable {
+            node.tasks.until_stopped(self.lifecycle.shut_down()).await;
+        }
+        if !is_alone {
+            node.tasks
+                .until_stopped(clock::sleep(REDIRECTION_TIME))
+                .await;
+            self.listener_tasks.stop_and_wait().await;
+        }
+    }
+
+    /// Closes the logs. All tasks of the node must have ended.
+    pub(super) async fn close(self) {
+        let Self {
+            replicas, epoch, ..
+        } = self;
+        if tasks::spawn_blocking(move || replicas.close_logs(epoch))
+            .await
+            .is_err()
+        {
+            error!("closing the logs crashed, which is a bug");
+        }
+    }
+}
+
+fn new_group_coordinator(
+    node: &NodeParts,
+    replicas: &Arc<ReplicaManager>,
+) -> Arc<GroupCoordinator> {
+    let applied = node.applied.subscribe();
+    let metadata = Arc::new(move || {
+        let known = applied.borrow();
+        MetadataView {
+            image: known.image.clone(),
+            version: known.end_offset - 1,
+        }
+    });
+    Arc::new(GroupCoordinator::new(
+        node.id,
+        node.options.clone(),
+        replicas.clone(),
+        metadata,
+        node.tasks.clone(),
+    ))
+}

@@ -1,0 +1,40 @@
+//! The reasons why a node cannot start.
+
+use std::sync::Arc;
+
+use thiserror::Error;
+
+use super::dirs;
+use crate::quorum;
+use crate::security::tls::TlsError;
+
+/// Why a node cannot start.
+#[derive(Debug, Error)]
+pub(crate) enum Fault {
+    #[error("{0}")]
+    Option(String),
+    #[error(transparent)]
+    Directory(#[from] dirs::Fault),
+    #[error(transparent)]
+    Log(#[from] crate::log::fault::Fault),
+    #[error(transparent)]
+    Quorum(#[from] quorum::Fault),
+    #[error("Socket server failed to bind to {host}:{port}: {source}")]
+    Bind {
+        host: String,
+        port: u16,
+        source: std::io::Error,
+    },
+    #[error("listener {listener} cannot use TLS: {source}")]
+    Tls { listener: String, source: TlsError },
+    #[error("the worker threads for connections cannot start: {0}")]
+    Threads(std::io::Error),
+    #[error("the controller rejected this broker: {0}")]
+    Refused(String),
+    #[error("this broker could not register within initial.broker.registration.timeout.ms: {0}")]
+    NotRegistered(String),
+    #[error(transparent)]
+    RunningQuorum(Arc<quorum::Fault>),
+    #[error("a task of the node has failed")]
+    Stopped,
+}

@@ -1,0 +1,154 @@
+//! Binds the listeners of a broker or a controller, and finds the addresses to advertise.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tracing::info;
+
+use super::fault::Fault;
+use super::parts::NodeParts;
+use crate::api::ApiDispatcher;
+use crate::config::{BrokerConfig, Endpoint as Address, SecurityProtocol};
+use crate::metadata::record::Endpoint;
+use crate::net::budget::RequestBudget;
+use crate::net::connections::Connections;
+use crate::net::listener::{Listener, ListenerGroup};
+use crate::os::disk::Disk;
+use crate::os::net::{self, SocketOptions};
+use crate::os::tasks::Tasks;
+use crate::security::session::ListenerKind;
+
+/// The number of responses that may wait on a connection before its next request is read.
+const MAX_PENDING_RESPONSES: usize = 64;
+
+/// The listeners of one role, which accept no connections yet.
+pub(super) struct BoundListeners {
+    bound: Vec<(Listener, Address)>,
+    /// The advertised endpoints, with the actual port in place of port 0.
+    pub(super) advertised: Vec<Endpoint>,
+}
+
+impl BoundListeners {
+    pub(super) async fn bind(config: &BrokerConfig, kind: ListenerKind) -> Result<Self, Fault> {
+        let all = &config.endpoints;
+        let (endpoints, advertised) = match kind {
+            ListenerKind::Broker => (&all.listeners, &all.advertised),
+            ListenerKind::Controller => (&all.controllers, &all.advertised_controllers),
+        };
+        let mut bound = Vec::new();
+        for endpoint in endpoints {
+            let listener = bind_listener(endpoint, kind, socket_options(config)).await;
+            let listener = listener.map_err(|source| Fault::Bind {
+                host: endpoint.host.clone(),
+                port: endpoint.port,
+                source,
+            })?;
+            let shown = displayed_address(listener.address());
+            info!("listening on {}://{shown}", endpoint.listener);
+            bound.push((listener, endpoint.clone()));
+        }
+        let advertised = advertised
+            .iter()
+            .map(|it| registered_endpoint(config, it, &bound))
+            .collect();
+        Ok(Self { bound, advertised })
+    }
+
+    /// Accepts connections until `tasks` stop. As in Kafka, each role has limits of its own.
+    pub(super) fn serve(self, dispatcher: ApiDispatcher, node: &NodeParts, tasks: &Tasks) {
+        let config = node.options.startup_config();
+        let among_others = self.bound.len() > 1 && self.bound[0].0.kind() == ListenerKind::Broker;
+        let group = ListenerGroup {
+            connections: Connections::new(),
+            budget: RequestBudget::new(config.queued_max_request_bytes, config.queued_max_requests),
+            workers: node.workers.clone(),
+            options: node.options.clone(),
+            protected_listener: among_others.then(|| config.endpoints.inter_broker.clone()),
+            queued_responses_max: MAX_PENDING_RESPONSES,
+        };
+        // With a negative time, idle connections stay open.
+        if let Ok(idle_ms) = u64::try_from(config.connections_max_idle_ms) {
+            group
+                .connections
+                .spawn_idle_closer(Duration::from_millis(idle_ms), tasks);
+        }
+        let dispatcher = Arc::new(dispatcher);
+        for (listener, endpoint) in self.bound {
+            listener.serve(
+                dispatcher.clone(),
+                group.clone(),
+                node.tls.get(&endpoint.listener),
+                tasks,
+            );
+        }
+    }
+}
+
+/// The options of sockets. Unless configured, the system adapts buffer sizes to each connection.
+fn socket_options(config: &BrokerConfig) -> SocketOptions {
+    let named = |name: &str, size: i32| {
+        let size = usize::try_from(size).ok().filter(|size| *size > 0);
+        size.filter(|_| config.given.contains_key(name))
+    };
+    SocketOptions {
+        backlog: config.socket_listen_backlog_size,
+        send_buffer: named("socket.send.buffer.bytes", config.socket_send_buffer_bytes),
+        receive_buffer: named(
+            "socket.receive.buffer.bytes",
+            config.socket_receive_buffer_bytes,
+        ),
+    }
+}
+
+async fn bind_listener(
+    endpoint: &Address,
+    kind: ListenerKind,
+    sockets: SocketOptions,
+) -> std::io::Result<Listener> {
+    let address = net::resolve(&endpoint.host, endpoint.port).await?;
+    Listener::bind(&endpoint.listener, kind, address, sockets)
+}
+
+/// The address to print for a listener: the loopback address in place of a wildcard.
+fn displayed_address(address: SocketAddr) -> SocketAddr {
+    if address.ip().is_unspecified() {
+        return ([127, 0, 0, 1], address.port()).into();
+    }
+    SocketAddr::new(address.ip().to_canonical(), address.port())
+}
+
+fn registered_endpoint(
+    config: &BrokerConfig,
+    endpoint: &Address,
+    bound: &[(Listener, Address)],
+) -> Endpoint {
+    let listener = bound
+        .iter()
+        .find(|(_, at)| at.listener == endpoint.listener);
+    let port = match (endpoint.port, listener) {
+        (0, Some((listener, _))) => listener.address().port(),
+        (port, _) => port,
+    };
+    let host = if endpoint.is_wildcard() {
+        host_name()
+    } else {
+        endpoint.host.clone()
+    };
+    let protocol = config.endpoints.protocol(&endpoint.listener);
+    Endpoint {
+        name: endpoint.listener.clone(),
+        host,
+        port,
+        security_protocol: protocol.map_or(0, SecurityProtocol::id),
+    }
+}
+
+/// The host name of this machine, which is registered for listeners without a host.
+fn host_name() -> String {
+    let name = Disk.read(Path::new("/proc/sys/kernel/hostname"));
+    let name = name.ok().and_then(|name| String::from_utf8(name).ok());
+    let name = name.as_deref().map_or("", str::trim);
+    if name.is_empty() { "localhost" } else { name }.to_owned()
+}

@@ -1,0 +1,53 @@
+//! What the broker and the controller of a node share.
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use crate::api::context::NodeServices;
+use crate::base::{NodeId, Uuid};
+use crate::config::options::Options;
+use crate::os::tasks::{Tasks, WorkerPool};
+use crate::quorum::{PublishedImage, QuorumView};
+use crate::security::tls::TlsListeners;
+
+pub(super) struct NodeParts {
+    pub(super) id: NodeId,
+    pub(super) cluster_id: String,
+    /// A random id of this process.
+    pub(super) incarnation_id: Uuid,
+    pub(super) options: Arc<Options>,
+    pub(super) tls: TlsListeners,
+    pub(super) quorum: QuorumView,
+    /// The metadata that all parts of this node have applied.
+    pub(super) applied: watch::Sender<PublishedImage>,
+    pub(super) workers: Arc<WorkerPool>,
+    /// The tasks that connections depend on. A part that fails stops them, and so the node.
+    pub(super) tasks: Tasks,
+}
+
+impl NodeParts {
+    /// The services for the request handlers of one role.
+    pub(super) fn services(
+        &self,
+        metadata: watch::Receiver<PublishedImage>,
+        listener_tasks: &Tasks,
+    ) -> Arc<NodeServices> {
+        Arc::new(NodeServices {
+            node_id: self.id,
+            cluster_id: self.cluster_id.clone(),
+            options: self.options.clone(),
+            tls: self.tls.clone(),
+            listeners_without_host: self
+                .options
+                .startup_config()
+                .endpoints
+                .listeners_without_host(),
+            metadata,
+            quorum: self.quorum.clone(),
+            shutdown: listener_tasks.clone(),
+            authorizer: None,
+            quotas: None,
+        })
+    }
+}

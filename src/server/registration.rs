@@ -1,0 +1,216 @@
+//! Registers this process with the active controller, as a broker and as a controller.
+
+use std::time::Duration;
+
+use kafka_protocol::messages::{
+    BrokerRegistrationRequest, ControllerRegistrationRequest, broker_registration_request,
+    controller_registration_request,
+};
+use kafka_protocol::protocol::StrBytes;
+use tokio::sync::oneshot;
+use tracing::warn;
+
+use super::fault::Fault;
+use super::parts::NodeParts;
+use super::settings::duration_from_ms;
+use crate::client::{ControllerChannel, ControllerRoute};
+use crate::controller::features::SUPPORTED_FEATURES;
+use crate::log::dirs::LogDirs;
+use crate::metadata::image::MetadataImage;
+use crate::metadata::record::Endpoint;
+use crate::os::clock;
+use crate::protocol::error::ErrorCode;
+
+/// The time after which a registration without a response is sent again.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The delay before a refused registration is sent again.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// Creates a request with the listeners and the supported features of this node. Both requests have
+/// the same fields in different types.
+macro_rules! registration {
+    ($request:ident, $module:ident, $endpoints:expr) => {{
+        let listeners = $endpoints.iter().map(|endpoint| {
+            $module::Listener::default()
+                .with_name(endpoint.name.clone().into())
+                .with_host(endpoint.host.clone().into())
+                .with_port(endpoint.port)
+                .with_security_protocol(endpoint.security_protocol)
+        });
+        let features = SUPPORTED_FEATURES.iter().map(|(name, levels)| {
+            $module::Feature::default()
+                .with_name(StrBytes::from_static_str(name))
+                .with_min_supported_version(levels.min)
+                .with_max_supported_version(levels.max)
+        });
+        $request::default()
+            .with_listeners(listeners.collect())
+            .with_features(features.collect())
+    }};
+}
+
+/// Registers this controller with every leader whose metadata lacks it
+/// (ControllerRegistrationManager). The returned channel closes after the first registration.
+pub(super) fn keep_controller_registered(
+    node: &NodeParts,
+    route: &ControllerRoute,
+    endpoints: &[Endpoint],
+) -> oneshot::Receiver<()> {
+    let (id, incarnation_id) = (node.id, node.incarnation_id);
+    let request = registration!(
+        ControllerRegistrationRequest,
+        controller_registration_request,
+        endpoints
+    )
+    .with_controller_id(id.0)
+    .with_incarnation_id(incarnation_id.into());
+    let (route, images) = (route.clone(), node.quorum.image());
+    let (unregistered, registered) = oneshot::channel();
+    node.tasks
+        .spawn_until_stopped("controller-registration", async move {
+            let (mut unregistered, mut leaders) = (Some(unregistered), route.location.clone());
+            loop {
+                let known = images
+                    .borrow()
+                    .image
+                    .controllers
+                    .registration(id)
+                    .map(|it| it.incarnation_id);
+                if known != Some(incarnation_id) {
+                    // The quorum logs why there is no leader.
+                    let Ok(response) = route.channel().call(&request, ATTEMPT_TIMEOUT).await else {
+                        clock::sleep(RETRY_DELAY).await;
+                        continue;
+                    };
+                    if let Err(code) = ErrorCode::check(response.error_code) {
+                        warn!(
+                            error = code.name(),
+                            "the registration of this controller is refused"
+                        );
+                    }
+                }
+                drop(unregistered.take());
+                if leaders.changed().await.is_err() {
+                    return;
+                }
+            }
+        });
+    registered
+}
+
+/// Registers this broker, and returns its broker epoch once its metadata contains the registration.
+/// As in Kafka, the registration of a controller in this process comes first.
+pub(super) async fn register_broker(
+    node: &NodeParts,
+    channel: &ControllerChannel,
+    endpoints: &[Endpoint],
+    dirs: &LogDirs,
+    controller_registered: Option<oneshot::Receiver<()>>,
+) -> Result<i64, Fault> {
+    let config = node.options.startup_config();
+    let request = registration!(
+        BrokerRegistrationRequest,
+        broker_registration_request,
+        endpoints
+    )
+    .with_broker_id(node.id.0.into())
+    .with_cluster_id(node.cluster_id.clone().into())
+    .with_incarnation_id(node.incarnation_id.into())
+    .with_rack(config.broker_rack.clone().map(Into::into))
+    .with_log_dirs(dirs.dirs().iter().map(|dir| dir.id().0.into()).collect())
+    .with_previous_broker_epoch(clean_epoch(dirs, config.data_dirs().len()).unwrap_or(-1));
+    let mut reason = None;
+    let attempts = async {
+        if let Some(registered) = controller_registered {
+            let _ = registered.await;
+        }
+        loop {
+            match try_registration(node, channel, &request).await {
+                Ok(epoch) => return Ok(epoch),
+                Err(Failure::Final(why)) => return Err(Fault::Refused(why)),
+                Err(Failure::Temporary(why)) if reason.as_ref() == Some(&why) => {}
+                Err(Failure::Temporary(why)) => {
+                    warn!("this broker cannot register yet: {why}");
+                    reason = Some(why);
+                }
+            }
+            clock::sleep(RETRY_DELAY).await;
+        }
+    };
+    let limit = duration_from_ms(config.initial_broker_registration_timeout_ms.into());
+    let registered = tokio::time::timeout(limit, attempts).await;
+    let reason = reason.unwrap_or_else(|| "no active controller responds".to_owned());
+    registered.unwrap_or(Err(Fault::NotRegistered(reason)))
+}
+
+/// Why an attempt to register has failed.
+enum Failure {
+    Temporary(String),
+    Final(String),
+}
+
+async fn try_registration(
+    node: &NodeParts,
+    channel: &ControllerChannel,
+    request: &BrokerRegistrationRequest,
+) -> Result<i64, Failure> {
+    let response = channel.call(request, ATTEMPT_TIMEOUT).await;
+    let response = response.map_err(|error| Failure::Temporary(error.to_string()))?;
+    ErrorCode::check(response.error_code).map_err(|code| explain(node, code))?;
+    let epoch = response.broker_epoch;
+    let registered = |image: &MetadataImage| image.brokers.registration(node.id).map(|it| it.epoch);
+    let mut images = node.quorum.image();
+    let known = images
+        .wait_for(|it| registered(&it.image) >= Some(epoch))
+        .await;
+    // A delayed request of the previous process may have replaced the registration.
+    match known.is_ok_and(|it| registered(&it.image) == Some(epoch)) {
+        true => Ok(epoch),
+        false => Err(explain(node, ErrorCode::DuplicateBrokerRegistration)),
+    }
+}
+
+/// Names the cause of an error code, since the response has no message.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "other codes have no particular cause"
+)]
+fn explain(node: &NodeParts, code: ErrorCode) -> Failure {
+    let name = code.name();
+    match code {
+        ErrorCode::DuplicateBrokerRegistration => Failure::Temporary(format!(
+            "another broker with node.id={} is running, or its session has not expired ({name})",
+            node.id
+        )),
+        ErrorCode::InconsistentClusterId => Failure::Final(format!(
+            "the cluster id {} is not that of the controllers ({name})",
+            node.cluster_id
+        )),
+        ErrorCode::InvalidRegistration => Failure::Final(format!(
+            "a log directory has the directory.id of another broker's directory ({name})"
+        )),
+        ErrorCode::UnsupportedVersion => {
+            let image = node.quorum.image().borrow().image.clone();
+            let used = image
+                .features
+                .enabled_levels()
+                .map(|(name, level)| format!("{name}={level}"));
+            let supported =
+                SUPPORTED_FEATURES.map(|(name, it)| format!("{name}={}-{}", it.min, it.max));
+            let (used, supported) = (used.collect::<Vec<_>>().join(", "), supported.join(", "));
+            Failure::Final(format!(
+                "the cluster uses [{used}], but this release supports [{supported}] ({name})"
+            ))
+        }
+        _ => Failure::Temporary(format!("{} ({name})", code.message())),
+    }
+}
+
+/// The broker epoch at the last clean shutdown. It guarantees that no record is missing only if
+/// every directory has it.
+fn clean_epoch(dirs: &LogDirs, configured: usize) -> Option<i64> {
+    let dirs = dirs.dirs();
+    let mut epochs = dirs.iter().map(|dir| dir.clean_broker_epoch());
+    let first = epochs.next()?;
+    first.filter(|_| dirs.len() == configured && epochs.all(|epoch| epoch == first))
+}

@@ -1,0 +1,161 @@
+//! An administrator, who changes topics, moves replicas and leaders, and deletes old records.
+
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::delete_records_request::{
+    DeleteRecordsPartition, DeleteRecordsTopic,
+};
+use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+use kafka_protocol::messages::{
+    AlterPartitionReassignmentsRequest, BrokerId, CreateTopicsRequest, DeleteRecordsRequest,
+    DeleteTopicsRequest, DescribeQuorumRequest, ElectLeadersRequest,
+};
+use tracing::info;
+
+use super::client::{Client, SERVER_TIMEOUT_MS, succeeded, text};
+use super::cluster::{CONTROLLER_PORT, REPLICATION_FACTOR};
+use super::{PARTITIONS, TOPIC, consumer, producer};
+use crate::os::sim;
+use crate::protocol::error::ErrorCode;
+
+pub(super) const METADATA_TOPIC: &str = "__cluster_metadata";
+/// How the names of the topics begin that are created during faults. They get no records.
+pub(super) const NEW_TOPIC_PREFIX: &str = "topic-";
+
+const TOPIC_ERRORS: &[ErrorCode] = &[
+    ErrorCode::RequestTimedOut,
+    ErrorCode::NotController,
+    ErrorCode::InvalidReplicationFactor,
+    // A broker repeats a forwarded request whose response is lost.
+    ErrorCode::TopicAlreadyExists,
+    ErrorCode::UnknownTopicOrPartition,
+];
+
+/// Creates the topics for records and for committed offsets.
+pub(super) async fn create_workload_topic(mut client: Client) {
+    let create = async |client: &mut Client| {
+        create_topic(client, TOPIC, PARTITIONS).await;
+        client.leader(0).await
+    };
+    client.retry(create).await;
+    client.retry(consumer::find_coordinator).await;
+}
+
+/// Makes random changes until the repaired cluster has created a topic.
+pub(super) async fn run(mut client: Client) {
+    let world = client.world.clone();
+    while !world.is_repaired.get() {
+        world.pause(2000).await;
+        match sim::below(8) {
+            0 => create_new_topic(&mut client).await,
+            1 => delete_topic(&mut client).await,
+            2 => delete_records(&mut Client::new(&world)).await,
+            3 => producer::new_producer_id(&mut client).await.map(drop),
+            4 | 5 => elect_preferred_leaders(&mut client).await,
+            _ => reassign(&mut client).await,
+        };
+        describe_quorum(&mut client).await;
+    }
+    client.retry(create_new_topic).await;
+}
+
+async fn create_new_topic(client: &mut Client) -> Option<()> {
+    let name = format!("{NEW_TOPIC_PREFIX}{}", sim::below(usize::MAX));
+    create_topic(client, &name, 1).await?;
+    client.world.history.borrow_mut().created_topics.push(name);
+    Some(())
+}
+
+async fn create_topic(client: &mut Client, name: &str, partitions: i32) -> Option<()> {
+    let small_segments = CreatableTopicConfig::default()
+        .with_name(text("internal.segment.bytes"))
+        .with_value(Some(text(sim::pick(&["500", "2000"]))));
+    let topic = CreatableTopic::default()
+        .with_name(text(name))
+        .with_num_partitions(partitions)
+        .with_replication_factor(REPLICATION_FACTOR.try_into().unwrap())
+        .with_configs(vec![small_segments]);
+    let request = CreateTopicsRequest::default()
+        .with_timeout_ms(SERVER_TIMEOUT_MS)
+        .with_topics(vec![topic]);
+    let response = client.call(client.any_broker(), &request).await?;
+    succeeded(response.topics[0].error_code, TOPIC_ERRORS)
+}
+
+async fn delete_topic(client: &mut Client) -> Option<()> {
+    let name = client.world.history.borrow_mut().created_topics.pop()?;
+    let topic = DeleteTopicState::default().with_name(Some(text(&name)));
+    let request = DeleteTopicsRequest::default()
+        .with_timeout_ms(SERVER_TIMEOUT_MS)
+        .with_topics(vec![topic]);
+    let response = client.call(client.any_broker(), &request).await?;
+    succeeded(response.responses[0].error_code, TOPIC_ERRORS)?;
+    client.world.history.borrow_mut().deleted_topics.push(name);
+    Some(())
+}
+
+/// Raises the log start offset of partition 0. The other partitions keep all their records.
+async fn delete_records(client: &mut Client) -> Option<()> {
+    let leader = client.leader(0).await?;
+    let offset = client
+        .world
+        .history
+        .borrow_mut()
+        .partition(0)
+        .release_unneeded_records();
+    info!(offset, "deleting records");
+    let partition = DeleteRecordsPartition::default().with_offset(offset);
+    let topic = DeleteRecordsTopic::default()
+        .with_name(text(TOPIC))
+        .with_partitions(vec![partition]);
+    let request = DeleteRecordsRequest::default()
+        .with_timeout_ms(SERVER_TIMEOUT_MS)
+        .with_topics(vec![topic]);
+    client.call(leader, &request).await.map(drop)
+}
+
+async fn elect_preferred_leaders(client: &mut Client) -> Option<()> {
+    let request = ElectLeadersRequest::default()
+        .with_timeout_ms(SERVER_TIMEOUT_MS)
+        .with_topic_partitions(None);
+    client.call(client.any_broker(), &request).await.map(drop)
+}
+
+/// Gives a partition random replicas. With three brokers, only the preferred leader changes.
+async fn reassign(client: &mut Client) -> Option<()> {
+    let mut brokers = client.world.cluster.brokers();
+    let replicas = (0..REPLICATION_FACTOR).map(|_| brokers.swap_remove(sim::below(brokers.len())));
+    let replicas: Vec<_> = replicas.map(BrokerId).collect();
+    let (name, index) = sim::pick(&[(TOPIC, 0), (TOPIC, 1), ("__consumer_offsets", 0)]);
+    info!(?replicas, "reassigning {name}-{index}");
+    let partition = ReassignablePartition::default()
+        .with_partition_index(index)
+        .with_replicas(Some(replicas));
+    let topic = ReassignableTopic::default()
+        .with_name(text(name))
+        .with_partitions(vec![partition]);
+    let request = AlterPartitionReassignmentsRequest::default()
+        .with_timeout_ms(SERVER_TIMEOUT_MS)
+        .with_topics(vec![topic]);
+    client.call(client.any_broker(), &request).await.map(drop)
+}
+
+/// Asks a random voter. If it leads, adds it to the history and returns its high watermark.
+pub(super) async fn describe_quorum(client: &mut Client) -> Option<i64> {
+    let voter = sim::pick(&client.world.cluster.voters());
+    let topic = TopicData::default()
+        .with_topic_name(text(METADATA_TOPIC))
+        .with_partitions(vec![PartitionData::default()]);
+    let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
+    let response = client
+        .call_port((voter, CONTROLLER_PORT), &request, i16::MAX)
+        .await?;
+    let quorum = &response.topics[0].partitions[0];
+    succeeded(quorum.error_code, &[ErrorCode::NotLeaderOrFollower])?;
+    let mut history = client.world.history.borrow_mut();
+    history.saw_leader((METADATA_TOPIC, 0), quorum.leader_epoch, quorum.leader_id.0);
+    Some(quorum.high_watermark)
+}

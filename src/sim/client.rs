@@ -1,0 +1,149 @@
+//! The connections of one client. A request is sent once, so that its caller knows every attempt.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::rc::Rc;
+use std::time::Duration;
+
+use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
+use kafka_protocol::protocol::{Request, StrBytes};
+use tracing::{debug, trace};
+
+use super::cluster::BROKER_PORT;
+use super::{TOPIC, World};
+use crate::client::Connection;
+use crate::os::{clock, sim};
+use crate::protocol::error::ErrorCode;
+
+/// How long a node may wait before it responds.
+pub(super) const SERVER_TIMEOUT_MS: i32 = 1500;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The last version of Produce and Fetch that identifies topics by name.
+pub(super) const VERSION_WITH_NAMES: i16 = 12;
+
+/// A client, which uses at most one partition of the workload's topic.
+pub(super) struct Client {
+    pub(super) world: Rc<World>,
+    connections: BTreeMap<(i32, u16), Connection>,
+    leader: Option<i32>,
+    /// The newest known epoch of the partition. Older metadata is ignored (KIP-320).
+    pub(super) leader_epoch: i32,
+}
+
+impl Client {
+    pub(super) fn new(world: &Rc<World>) -> Self {
+        Self {
+            world: world.clone(),
+            connections: BTreeMap::new(),
+            leader: None,
+            leader_epoch: -1,
+        }
+    }
+
+    pub(super) fn any_broker(&self) -> i32 {
+        sim::pick(&self.world.cluster.brokers())
+    }
+
+    /// Sends a request to a broker. Without a response, the request may still take effect later.
+    pub(super) async fn call<R>(&mut self, broker: i32, request: &R) -> Option<R::Response>
+    where
+        R: Request<Response: Debug>,
+    {
+        self.call_port((broker, BROKER_PORT), request, i16::MAX)
+            .await
+    }
+
+    /// Like [`Self::call`], for any listener and with a version of at most `newest`.
+    pub(super) async fn call_port<R>(
+        &mut self,
+        (node, port): (i32, u16),
+        request: &R,
+        newest: i16,
+    ) -> Option<R::Response>
+    where
+        R: Request<Response: Debug>,
+    {
+        let mut connection = match self.connections.remove(&(node, port)) {
+            Some(connection) => connection,
+            None => {
+                let host = self.world.cluster.node(node).host.ip().to_string();
+                let opened = Connection::open((&host, port), None, "sim", REQUEST_TIMEOUT).await;
+                opened.inspect_err(|error| debug!(%error)).ok()?
+            }
+        };
+        match connection.call_up_to(request, newest).await {
+            Ok(response) => {
+                trace!(node, ?response);
+                self.connections.insert((node, port), connection);
+                Some(response)
+            }
+            Err(error) => {
+                assert!(error.is_retriable(), "{error}");
+                debug!(api_key = R::KEY, %error);
+                None
+            }
+        }
+    }
+
+    /// Requests the metadata of all topics, and adds their leaders to the history.
+    pub(super) async fn metadata(&mut self, broker: i32) -> Option<MetadataResponse> {
+        let request = MetadataRequest::default().with_topics(None);
+        let response = self.call(broker, &request).await?;
+        let mut history = self.world.history.borrow_mut();
+        for topic in &response.topics {
+            for partition in topic.partitions.iter().filter(|one| one.leader_id.0 >= 0) {
+                let name = (topic.name.as_ref()?.as_str(), partition.partition_index);
+                history.saw_leader(name, partition.leader_epoch, partition.leader_id.0);
+            }
+        }
+        Some(response)
+    }
+
+    /// The broker that this client takes for the leader.
+    pub(super) async fn leader(&mut self, partition: i32) -> Option<i32> {
+        if self.leader.is_none() {
+            let topics = self.metadata(self.any_broker()).await?.topics;
+            let topic = topics.iter().find(|one| one.name == Some(text(TOPIC)))?;
+            let found = topic
+                .partitions
+                .iter()
+                .find(|one| one.partition_index == partition)?;
+            if found.leader_id.0 >= 0 && found.leader_epoch >= self.leader_epoch {
+                (self.leader, self.leader_epoch) = (Some(found.leader_id.0), found.leader_epoch);
+            }
+        }
+        self.leader
+    }
+
+    /// Repeats an operation until it succeeds, each time with new metadata.
+    pub(super) async fn retry<T>(&mut self, attempt: impl AsyncFn(&mut Self) -> Option<T>) -> T {
+        let mut backoff_ms_max = 20;
+        loop {
+            if let Some(result) = attempt(self).await {
+                return result;
+            }
+            self.leader = None;
+            clock::sleep(sim::millis(1..=backoff_ms_max)).await;
+            backoff_ms_max = (3 * backoff_ms_max).min(1000);
+        }
+    }
+}
+
+/// Returns `None` for an error that faults can cause, and panics for any other error.
+#[track_caller]
+pub(super) fn succeeded(code: i16, expected: &[ErrorCode]) -> Option<()> {
+    let code = ErrorCode::from_code(code).unwrap();
+    if code == ErrorCode::None {
+        return Some(());
+    }
+    assert!(expected.contains(&code), "a client got the error {code:?}");
+    let at = std::panic::Location::caller();
+    debug!(?code, %at, "a request was refused");
+    None
+}
+
+/// A string of a message, such as a topic name.
+pub(super) fn text<T: From<StrBytes>>(text: &str) -> T {
+    StrBytes::from_string(text.to_owned()).into()
+}

@@ -1,0 +1,183 @@
+//! A consumer of one partition, which commits its position for a group without members.
+
+use std::time::Duration;
+
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopics,
+};
+use kafka_protocol::messages::{
+    FetchRequest, FindCoordinatorRequest, OffsetCommitRequest, OffsetFetchRequest,
+};
+
+use super::TOPIC;
+use super::client::{Client, VERSION_WITH_NAMES, succeeded, text};
+use super::cluster::BROKER_PORT;
+use super::history::RecordId;
+use crate::os::{clock, sim};
+use crate::protocol::error::ErrorCode;
+use crate::protocol::records::batch::Batches;
+use crate::protocol::records::record::Records;
+
+const GROUP: &str = "readers";
+
+/// The last version of OffsetCommit and OffsetFetch that identifies topics by name.
+const OFFSETS_VERSION: i16 = 9;
+
+/// A former coordinator needs longer than this to catch up and to be elected again.
+const REELECTION_MIN: Duration = Duration::from_millis(30);
+
+const FETCH_ERRORS: &[ErrorCode] = &[
+    ErrorCode::NotLeaderOrFollower,
+    ErrorCode::UnknownTopicOrPartition,
+    ErrorCode::FencedLeaderEpoch,
+    ErrorCode::UnknownLeaderEpoch,
+    ErrorCode::OffsetNotAvailable,
+    ErrorCode::KafkaStorageError,
+];
+
+const COORDINATOR_ERRORS: &[ErrorCode] = &[
+    ErrorCode::NotCoordinator,
+    ErrorCode::CoordinatorNotAvailable,
+    ErrorCode::CoordinatorLoadInProgress,
+    ErrorCode::UnknownTopicOrPartition,
+];
+
+/// Reads and commits until the repaired cluster has acknowledged a commit.
+pub(super) async fn run(mut client: Client, partition: i32) {
+    let world = client.world.clone();
+    let mut position = 0;
+    while !world.is_repaired.get() {
+        world
+            .history
+            .borrow_mut()
+            .partition(partition)
+            .needed_from
+            .insert(None, position);
+        position = read(&mut client, partition, position).await;
+        if sim::one_in(3) {
+            world.pause(500).await;
+            check_and_commit(&mut client, partition, position).await;
+        }
+    }
+    client
+        .retry(async |client| check_and_commit(client, partition, position).await)
+        .await;
+}
+
+/// Adds the records of one Fetch response to the history; returns the offset after them.
+pub(super) async fn read(client: &mut Client, partition: i32, offset: i64) -> i64 {
+    client
+        .retry(async |client| fetch(client, partition, offset).await)
+        .await
+}
+
+async fn fetch(client: &mut Client, partition: i32, mut offset: i64) -> Option<i64> {
+    let leader = client.leader(partition).await?;
+    let wanted = FetchPartition::default()
+        .with_partition(partition)
+        .with_current_leader_epoch(client.leader_epoch)
+        .with_fetch_offset(offset)
+        .with_partition_max_bytes(1 << 20);
+    let topic = FetchTopic::default()
+        .with_topic(text(TOPIC))
+        .with_partitions(vec![wanted]);
+    let request = FetchRequest::default()
+        .with_min_bytes(1)
+        .with_max_wait_ms(500)
+        .with_topics(vec![topic]);
+    let response = client
+        .call_port((leader, BROKER_PORT), &request, VERSION_WITH_NAMES)
+        .await?;
+    let response = &response.responses[0].partitions[0];
+    succeeded(response.error_code, FETCH_ERRORS)?;
+
+    let mut history = client.world.history.borrow_mut();
+    for batch in Batches::new(response.records.as_deref().unwrap_or_default()) {
+        let batch = batch.unwrap();
+        batch.check_crc().unwrap();
+        assert_eq!(batch.header.base_offset, offset, "offsets have a gap");
+        let records = Records::decompress(&batch, u64::MAX).unwrap();
+        for (sequence, record) in (batch.header.base_sequence..).zip(records.iter()) {
+            let id = RecordId {
+                producer: batch.header.producer_id,
+                sequence,
+            };
+            assert_eq!(record.unwrap().value, Some(&id.value()[..]));
+            history.partition(partition).saw_record(offset, id);
+            offset += 1;
+        }
+        assert!(
+            offset <= response.high_watermark,
+            "a consumer got uncommitted records"
+        );
+    }
+    Some(offset)
+}
+
+/// Reads the committed offset and commits a new one. As in Kafka, a former coordinator may return an
+/// old offset, so the offset is checked only if the same broker acknowledges the commit right away.
+async fn check_and_commit(client: &mut Client, partition: i32, offset: i64) -> Option<()> {
+    let coordinator = find_coordinator(client).await?;
+    let start = clock::now();
+    let before = committed_offset(client, coordinator, partition).await?;
+    let committed = OffsetCommitRequestPartition::default()
+        .with_partition_index(partition)
+        .with_committed_offset(offset);
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(text(TOPIC))
+        .with_partitions(vec![committed]);
+    let request = OffsetCommitRequest::default()
+        .with_group_id(text(GROUP))
+        .with_topics(vec![topic]);
+    let response = client
+        .call_port((coordinator, BROKER_PORT), &request, OFFSETS_VERSION)
+        .await;
+
+    let mut history = client.world.history.borrow_mut();
+    let history = history.partition(partition);
+    let Some(response) = response else {
+        history.unanswered_commits.insert(offset);
+        return None;
+    };
+    succeeded(
+        response.topics[0].partitions[0].error_code,
+        COORDINATOR_ERRORS,
+    )?;
+    if clock::now() - start < REELECTION_MIN {
+        history.check_committed_offset(before);
+    }
+    history.acknowledged_commit = Some(offset);
+    Some(())
+}
+
+pub(super) async fn find_coordinator(client: &mut Client) -> Option<i32> {
+    let request = FindCoordinatorRequest::default().with_coordinator_keys(vec![text(GROUP)]);
+    let response = client.call(client.any_broker(), &request).await?;
+    succeeded(response.coordinators[0].error_code, COORDINATOR_ERRORS)?;
+    Some(response.coordinators[0].node_id.0)
+}
+
+pub(super) async fn committed_offset(
+    client: &mut Client,
+    coordinator: i32,
+    partition: i32,
+) -> Option<i64> {
+    let topic = OffsetFetchRequestTopics::default()
+        .with_name(text(TOPIC))
+        .with_partition_indexes(vec![partition]);
+    let group = OffsetFetchRequestGroup::default()
+        .with_group_id(text(GROUP))
+        .with_topics(Some(vec![topic]));
+    let request = OffsetFetchRequest::default().with_groups(vec![group]);
+    let response = client
+        .call_port((coordinator, BROKER_PORT), &request, OFFSETS_VERSION)
+        .await?;
+    succeeded(response.groups[0].error_code, COORDINATOR_ERRORS)?;
+    let response = &response.groups[0].topics[0].partitions[0];
+    succeeded(response.error_code, COORDINATOR_ERRORS)?;
+    Some(response.committed_offset)
+}
