@@ -1,5 +1,6 @@
 // franz-go: client BOOTSTRAP write|read TOPICS... or client BOOTSTRAP member TOPIC GROUP eager|cooperative
 // kafka-go: client BOOTSTRAP kafka-go-member TOPIC GROUP; a large group: see scale.go
+// Load on a cluster: client BOOTSTRAP load TOPIC PARTITIONS
 // python/story.py defines the records, python/kafka_python_client.py describes the tasks.
 package main
 
@@ -40,6 +41,12 @@ func main() {
 		member(bootstrap, os.Args[3], os.Args[4], os.Args[5])
 		return
 	}
+	if task == "load" {
+		partitions, err := strconv.Atoi(os.Args[4])
+		check(err, "a number")
+		checkedLoad(bootstrap, os.Args[3], partitions)
+		return
+	}
 	if task == "scale" {
 		number := func(at int) int {
 			number, err := strconv.Atoi(os.Args[at])
@@ -55,9 +62,12 @@ func main() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if task == "write" {
+	switch task {
+	case "write":
 		write(ctx, bootstrap)
-	} else {
+	case "transactions":
+		transactions(ctx, bootstrap, os.Args[3])
+	default:
 		read(ctx, bootstrap, os.Args[3:])
 	}
 	fmt.Println("everything is as expected")
@@ -98,6 +108,9 @@ func write(ctx context.Context, bootstrap string) {
 }
 
 func open(options ...kgo.Opt) *kgo.Client {
+	if config := tlsConfig(); config != nil {
+		options = append(options, kgo.DialTLSConfig(config))
+	}
 	client, err := kgo.NewClient(options...)
 	check(err, "a client")
 	return client

@@ -1,7 +1,12 @@
 // Apache Kafka's Java client: JavaClient BOOTSTRAP write|read TOPICS...
 // python/story.py defines the records, python/kafka_python_client.py describes the tasks.
 
+import java.io.IOException;
+import java.io.Reader;
+import java.io.UncheckedIOException;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -11,6 +16,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.Properties;
 import java.util.Set;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
@@ -51,6 +57,22 @@ public class JavaClient {
     static final long FIRST_TIME = 1_700_000_000_000L;
     static String bootstrap;
 
+    /** The address, and the settings for TLS if CLIENT_PROPERTIES names a file with them. */
+    static Map<String, Object> settings() {
+        Properties properties = new Properties();
+        String file = System.getenv("CLIENT_PROPERTIES");
+        if (file != null) {
+            try (Reader reader = Files.newBufferedReader(Path.of(file))) {
+                properties.load(reader);
+            } catch (IOException error) {
+                throw new UncheckedIOException(error);
+            }
+        }
+        Map<String, Object> settings = new HashMap<>(Map.of("bootstrap.servers", bootstrap));
+        properties.forEach((name, value) -> settings.put((String) name, value));
+        return settings;
+    }
+
     public static void main(String[] arguments) throws Exception {
         bootstrap = arguments[0];
         if (arguments[1].equals("write")) {
@@ -62,7 +84,7 @@ public class JavaClient {
     }
 
     static void write() throws Exception {
-        try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
+        try (Admin admin = Admin.create(settings())) {
             List<NewTopic> topics = new ArrayList<>();
             for (String codec : CODECS) topics.add(new NewTopic("java-" + codec, 2, (short) 1));
             admin.createTopics(topics).all().get();
@@ -89,8 +111,7 @@ public class JavaClient {
 
     static void produce(String codec) throws Exception {
         String topic = "java-" + codec;
-        Map<String, Object> options = new HashMap<>();
-        options.put("bootstrap.servers", bootstrap);
+        Map<String, Object> options = settings();
         options.put("compression.type", codec);
         options.put("linger.ms", 20);
         try (KafkaProducer<byte[], byte[]> producer =
@@ -107,8 +128,7 @@ public class JavaClient {
     }
 
     static KafkaConsumer<byte[], byte[]> consumer() {
-        Map<String, Object> options = new HashMap<>();
-        options.put("bootstrap.servers", bootstrap);
+        Map<String, Object> options = settings();
         options.put("auto.offset.reset", "none");
         return new KafkaConsumer<>(options, new ByteArrayDeserializer(), new ByteArrayDeserializer());
     }

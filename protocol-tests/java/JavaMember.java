@@ -1,6 +1,8 @@
 // A member of a group by Apache Kafka's Java client: JavaMember BOOTSTRAP TOPIC GROUP [OPTION=VALUE...]
 // python/member.py describes its output.
 
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.temporal.ChronoUnit;
@@ -8,6 +10,7 @@ import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Properties;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.Collectors;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
@@ -37,6 +40,12 @@ public class JavaMember {
             "enable.auto.commit", false,
             "max.poll.records", 20,
             "reconnect.backoff.max.ms", 200));
+        String file = System.getenv("CLIENT_PROPERTIES");
+        if (file != null) {
+            Properties tls = new Properties();
+            tls.load(Files.newBufferedReader(Path.of(file)));
+            tls.forEach((name, value) -> settings.put((String) name, value));
+        }
         boolean newProtocol = false;
         for (String option : List.of(arguments).subList(3, arguments.length)) {
             settings.put(option.split("=", 2)[0], option.split("=", 2)[1]);

@@ -4,6 +4,7 @@
 
 const { Kafka, CompressionTypes, CompressionCodecs, logLevel } = require("kafkajs");
 const assert = require("node:assert");
+const tls = require("./tls.js");
 
 const RECORDS = 30;
 const FIRST_TIME = 1_700_000_000_000;
@@ -41,7 +42,7 @@ async function refuses(type, act) {
 }
 
 async function main(bootstrap) {
-  const kafka = new Kafka({ clientId: "kafkajs", brokers: [bootstrap], logLevel: logLevel.NOTHING });
+  const kafka = new Kafka({ clientId: "kafkajs", brokers: [bootstrap], logLevel: logLevel.NOTHING, ...tls });
   const admin = kafka.admin();
   await admin.connect();
   const topics = Object.keys(CODECS).map((codec) => ({ topic: `kafkajs-${codec}`, numPartitions: 2 }));

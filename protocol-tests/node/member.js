@@ -2,7 +2,9 @@
 "use strict";
 
 const { Kafka, logLevel } = require("kafkajs");
+const { once } = require("node:events");
 const readline = require("node:readline");
+const tls = require("./tls.js");
 
 const [bootstrap, topic, groupId] = process.argv.slice(2);
 
@@ -15,6 +17,7 @@ async function main() {
     clientId: "kafkajs",
     brokers: [bootstrap],
     logLevel: logLevel.NOTHING,
+    ...tls,
     retry: { initialRetryTime: 50, maxRetryTime: 500, retries: 100 },
   });
   const consumer = kafka.consumer({
@@ -55,7 +58,8 @@ async function main() {
       say("committed", batch.partition, end);
     },
   });
-  for await (const _ of readline.createInterface({ input: process.stdin })) break;
+  const input = readline.createInterface({ input: process.stdin });
+  await Promise.race([once(input, "line"), once(input, "close")]);
   giveUp();
   await consumer.disconnect();
   say("note", "closed");

@@ -7,6 +7,7 @@ from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.admin import AIOKafkaAdminClient, NewPartitions, NewTopic
 from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
 
+import tls
 from story import CODECS, FIRST_TIME, RECORDS, compare, records, same
 
 BOOTSTRAP, TASK = sys.argv[1:3]
@@ -15,7 +16,7 @@ NAME = "aiokafka"
 
 async def main():
     if TASK == "write":
-        admin = AIOKafkaAdminClient(bootstrap_servers=BOOTSTRAP)
+        admin = AIOKafkaAdminClient(bootstrap_servers=BOOTSTRAP, **tls.aiokafka())
         await admin.start()
         topics = {codec: f"{NAME}-{codec}" for codec in CODECS}
         answer = await admin.create_topics([NewTopic(topic, 2, 1) for topic in topics.values()])
@@ -37,6 +38,7 @@ def codes(rows, wanted, what):
 async def write(codec, topic):
     producer = AIOKafkaProducer(
         bootstrap_servers=BOOTSTRAP,
+        **tls.aiokafka(),
         compression_type=None if codec == "none" else codec,
         # Two of the codecs use an idempotent producer.
         enable_idempotence=codec in ("none", "lz4"),
@@ -54,7 +56,7 @@ async def write(codec, topic):
 
 
 async def read(topics):
-    consumer = AIOKafkaConsumer(bootstrap_servers=BOOTSTRAP, group_id=None, enable_auto_commit=False)
+    consumer = AIOKafkaConsumer(bootstrap_servers=BOOTSTRAP, **tls.aiokafka(), group_id=None, enable_auto_commit=False)
     await consumer.start()
     partitions = [TopicPartition(topic, 0) for topic in topics]
     consumer.assign(partitions)
@@ -86,7 +88,7 @@ async def collect(consumer, wanted):
 
 async def look_up(topics):
     # Requests of aiokafka wait for its pending fetches.
-    consumer = AIOKafkaConsumer(bootstrap_servers=BOOTSTRAP, group_id=None, fetch_max_wait_ms=10)
+    consumer = AIOKafkaConsumer(bootstrap_servers=BOOTSTRAP, **tls.aiokafka(), group_id=None, fetch_max_wait_ms=10)
     await consumer.start()
     # Assign all topics at once: aiokafka needs a second to load the metadata of each new one.
     consumer.assign([TopicPartition(topic, partition) for topic in topics for partition in (0, 1)])

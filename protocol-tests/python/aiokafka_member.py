@@ -6,6 +6,7 @@ import sys
 from aiokafka import AIOKafkaConsumer, ConsumerRebalanceListener
 from aiokafka.errors import KafkaError
 
+import tls
 from member import EventPrinter
 
 BOOTSTRAP, TOPIC, GROUP = sys.argv[1:4]
@@ -26,6 +27,7 @@ async def main():
     events = EventPrinter()
     consumer = AIOKafkaConsumer(
         bootstrap_servers=BOOTSTRAP,
+        **tls.aiokafka(),
         group_id=GROUP,
         auto_offset_reset="earliest",
         enable_auto_commit=False,

@@ -4,6 +4,7 @@ import sys
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
+import tls
 from member import EventPrinter
 
 BOOTSTRAP, TOPIC, GROUP, *OPTIONS = sys.argv[1:]
@@ -20,6 +21,7 @@ def main():
         "heartbeat.interval.ms": 500,
         # The broker restarts quickly.
         "reconnect.backoff.max.ms": 200,
+        **tls.librdkafka(),
     }
     settings.update(option.split("=", 1) for option in OPTIONS)
     cooperative = settings.get("partition.assignment.strategy") == "cooperative-sticky"

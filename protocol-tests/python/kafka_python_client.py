@@ -17,6 +17,7 @@ from kafka.admin import (
 )
 from kafka.errors import TopicAlreadyExistsError, UnknownTopicOrPartitionError
 
+import tls
 from story import CODECS, FIRST_TIME, RECORDS, compare, records, same
 
 BOOTSTRAP, TASK = sys.argv[1:3]
@@ -25,7 +26,7 @@ NAME = "kafka-python"
 
 def main():
     if TASK == "write":
-        admin = KafkaAdminClient(bootstrap_servers=BOOTSTRAP)
+        admin = KafkaAdminClient(bootstrap_servers=BOOTSTRAP, **tls.kafka_python())
         topics = {codec: f"{NAME}-{codec}" for codec in CODECS}
         admin.create_topics([NewTopic(topic, 2, 1) for topic in topics.values()])
         for codec, topic in topics.items():
@@ -41,6 +42,7 @@ def main():
 def write(codec, topic):
     producer = KafkaProducer(
         bootstrap_servers=BOOTSTRAP,
+        **tls.kafka_python(),
         compression_type=None if codec == "none" else codec,
         acks="all",
         linger_ms=20,
@@ -55,7 +57,7 @@ def write(codec, topic):
 
 
 def read(topics):
-    consumer = KafkaConsumer(bootstrap_servers=BOOTSTRAP, group_id=None, enable_auto_commit=False)
+    consumer = KafkaConsumer(bootstrap_servers=BOOTSTRAP, **tls.kafka_python(), group_id=None, enable_auto_commit=False)
     partitions = [TopicPartition(topic, 0) for topic in topics]
     consumer.assign(partitions)
     for partition in partitions:
@@ -85,7 +87,7 @@ def collect(consumer, wanted):
 
 
 def look_up(admin, topics):
-    consumer = KafkaConsumer(bootstrap_servers=BOOTSTRAP, group_id=None)
+    consumer = KafkaConsumer(bootstrap_servers=BOOTSTRAP, **tls.kafka_python(), group_id=None)
     for topic in topics:
         first, second = TopicPartition(topic, 0), TopicPartition(topic, 1)
         same(consumer.partitions_for_topic(topic), {0, 1}, topic, "partitions")

@@ -5,7 +5,8 @@ import sys
 from kafka import ConsumerRebalanceListener, KafkaConsumer, OffsetAndMetadata
 from kafka.errors import KafkaError
 
-from member import EventPrinter
+import tls
+from member import EventPrinter, subscribe_kafka_python
 
 BOOTSTRAP, TOPIC, GROUP = sys.argv[1:4]
 
@@ -25,6 +26,7 @@ def main():
     events = EventPrinter()
     consumer = KafkaConsumer(
         bootstrap_servers=BOOTSTRAP,
+        **tls.kafka_python(),
         group_id=GROUP,
         auto_offset_reset="earliest",
         enable_auto_commit=False,
@@ -32,7 +34,7 @@ def main():
         heartbeat_interval_ms=500,
         max_poll_records=20,
     )
-    consumer.subscribe([TOPIC], listener=Listener(events))
+    subscribe_kafka_python(consumer, TOPIC, Listener(events))
     while events.is_running():
         for partition, records in consumer.poll(timeout_ms=100).items():
             for record in records:

@@ -15,9 +15,22 @@ import threading
 import time
 
 
+def subscribe_kafka_python(consumer, topic, listener):
+    """Subscribes to an existing topic and waits for its metadata, which avoids a bug of kafka-python 3.0.12.
+
+    A group leader that has assigned partitions without that metadata joins again when it arrives. If a poll times out
+    during this rebalance, later polls find no reason to join and never complete it, with Apache Kafka as well.
+    """
+    consumer.subscribe([topic], listener=listener)
+    topics = consumer.topics()
+    assert topic in topics, topics
+
+
 class EventPrinter:
     def __init__(self):
         self._stop = threading.Event()
+        # `print` writes a line in pieces, and the members of a script may share its output.
+        self._lock = threading.Lock()
         threading.Thread(target=self._wait_for_input, daemon=True).start()
 
     def _wait_for_input(self):
@@ -28,7 +41,8 @@ class EventPrinter:
         return not self._stop.is_set()
 
     def _print(self, *words):
-        print(time.time_ns() // 1000, *words, flush=True)
+        with self._lock:
+            print(time.time_ns() // 1000, *words, flush=True)
 
     def assigned(self, partitions):
         self._print("assigned", self._list(partitions))
@@ -45,6 +59,9 @@ class EventPrinter:
 
     def committed(self, partition, offset):
         self._print("committed", partition, offset)
+
+    def member_event(self, member, *words):
+        self._print(member, *words)
 
     def note(self, text):
         self._print("note", text)

@@ -9,6 +9,8 @@ import time
 
 from confluent_kafka import Producer
 
+import tls
+
 BOOTSTRAP, TOPIC = sys.argv[1:3]
 stop = threading.Event()
 failures = []
@@ -25,7 +27,14 @@ def delivered(error, _):
 
 
 threading.Thread(target=listen, daemon=True).start()
-producer = Producer({"bootstrap.servers": BOOTSTRAP, "enable.idempotence": True, "reconnect.backoff.max.ms": 200})
+producer = Producer(
+    {
+        "bootstrap.servers": BOOTSTRAP,
+        "enable.idempotence": True,
+        "reconnect.backoff.max.ms": 200,
+        **tls.librdkafka(),
+    }
+)
 number = 0
 while not stop.is_set():
     for _ in range(20):

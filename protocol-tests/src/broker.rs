@@ -12,6 +12,7 @@ use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
 use crate::bench::measure;
+use crate::certificates;
 use crate::log_dirs::utf8;
 use crate::process::RunningProgram;
 use crate::random::{SeededRandom, clock_nanos};
@@ -19,6 +20,17 @@ use crate::tools::{java, run_stock_tool};
 
 /// The time limit for a start or a stop: a debug build may have to recover full logs.
 const LIMIT: Duration = Duration::from_secs(60);
+
+/// The cluster id with which the tests format log directories.
+pub const CLUSTER_ID: &str = "JcR5cyqYRb6uV7VINHmQ1g";
+
+/// Java options of Apache Kafka, for a fast start rather than fast execution.
+const JAVA_OPTIONS: &[&str] = &[
+    "-Xms256m",
+    "-Xmx512m",
+    "-XX:TieredStopAtLevel=1",
+    "-XX:+UseSerialGC",
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BrokerKind {
@@ -72,12 +84,21 @@ pub struct Broker {
     /// Whether Barnabas gets the settings that Apache Kafka needs, such as a controller listener.
     has_kafka_settings: bool,
     static_voters: bool,
+    /// The roles, listeners and voters of a node of a cluster, which replace those of a single node.
+    pub(crate) cluster_properties: Option<String>,
+    /// Another binary than [`binary`].
+    pub(crate) binary: Option<PathBuf>,
+    pub(crate) java_options: &'static [&'static str],
     directory: TempDir,
+    /// The IP address of the listeners. Only nodes of a cluster have another than 127.0.0.1.
+    pub(crate) host: String,
     port: u16,
     controller_port: u16,
     settings: Vec<(String, String)>,
     variables: Vec<(String, String)>,
     arguments: Vec<String>,
+    /// The environment variables by which clients find their settings for TLS.
+    client_variables: Vec<(&'static str, String)>,
     /// A program that runs the broker binary, such as valgrind, with its options.
     runner: Vec<String>,
     process: Option<RunningProgram>,
@@ -119,7 +140,11 @@ impl Broker {
             kind: BrokerKind::from_env(),
             has_kafka_settings: false,
             static_voters: true,
+            cluster_properties: None,
+            binary: None,
+            java_options: JAVA_OPTIONS,
             directory,
+            host: "127.0.0.1".to_owned(),
             port: free_port(),
             controller_port: free_port(),
             settings: settings
@@ -128,6 +153,7 @@ impl Broker {
                 .collect(),
             variables: Vec::new(),
             arguments: Vec::new(),
+            client_variables: Vec::new(),
             runner: Vec::new(),
             process: None,
             earlier_output: Vec::new(),
@@ -137,6 +163,41 @@ impl Broker {
     /// Adds a setting that applies from the next start on.
     pub fn set_option(&mut self, key: &str, value: &str) {
         self.settings.push((key.to_owned(), value.to_owned()));
+    }
+
+    /// From the next start on, the clients need TLS. `client_auth` is the value of `ssl.client.auth`;
+    /// with `required`, the clients have a certificate.
+    pub fn use_tls(&mut self, client_auth: &str) {
+        let directory = self.tls_directory();
+        if !directory.exists() {
+            certificates::create(&directory);
+        }
+        let file = |name: &str| utf8(&directory.join(name)).to_owned();
+        self.set_option("ssl.keystore.type", "PEM");
+        self.set_option("ssl.keystore.location", &file("server.pem"));
+        self.set_option("ssl.truststore.type", "PEM");
+        self.set_option("ssl.truststore.location", &file("ca.pem"));
+        self.set_option("ssl.client.auth", client_auth);
+        self.client_variables = vec![("TLS_DIRECTORY", utf8(&directory).to_owned())];
+        let properties = if client_auth == "required" {
+            self.client_variables
+                .push(("TLS_CERTIFICATE", "1".to_owned()));
+            "client.properties"
+        } else {
+            "anonymous.properties"
+        };
+        self.client_variables
+            .push(("CLIENT_PROPERTIES", file(properties)));
+    }
+
+    /// The directory with the files of [`certificates::create`], if the broker uses TLS.
+    pub fn tls_directory(&self) -> PathBuf {
+        self.directory.path().join("tls")
+    }
+
+    /// The environment variables of clients that connect to this broker.
+    pub fn client_variables(&self) -> &[(&'static str, String)] {
+        &self.client_variables
     }
 
     /// Adds an environment variable that applies from the next start on.
@@ -149,7 +210,7 @@ impl Broker {
         self.arguments.push(argument.to_owned());
     }
 
-    /// Runs Barnabas under another program, such as valgrind, from the next start on.
+    /// Runs the broker under another program, such as valgrind, from the next start on.
     pub fn run_under(&mut self, runner: &[&str]) {
         self.runner = runner.iter().map(|word| (*word).to_owned()).collect();
     }
@@ -189,14 +250,7 @@ impl Broker {
         let config = self.write_properties();
         let mut command = match self.kind {
             BrokerKind::Barnabas => {
-                let mut command = match &self.runner[..] {
-                    [] => Command::new(binary()),
-                    [runner, options @ ..] => {
-                        let mut command = Command::new(runner);
-                        command.args(options).arg(binary());
-                        command
-                    }
-                };
+                let mut command = Command::new(self.binary.clone().unwrap_or_else(binary));
                 command.arg("start").arg("--config").arg(&config);
                 command.args(&self.arguments);
                 command
@@ -205,23 +259,26 @@ impl Broker {
                 if !self.log_dir().exists() {
                     self.format_with_kafka_storage(&[]);
                 }
-                let heap = ["-Xms256m", "-Xmx512m"];
-                let options =
-                    [&heap[..], &["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]].concat();
                 java(
                     "log4j2-broker.properties",
-                    &options,
+                    self.java_options,
                     "kafka.Kafka",
                     &[utf8(&config)],
                 )
             }
         };
+        if let [runner, options @ ..] = &self.runner[..] {
+            let inner = std::mem::replace(&mut command, Command::new(runner));
+            command.args(options).arg(inner.get_program());
+            command.args(inner.get_args());
+        }
         let command = without_kafka_variables(&mut command).envs(self.variables.iter().cloned());
         self.process = Some(RunningProgram::start("the broker", command));
     }
 
+    /// Waits until a launched broker serves clients.
     #[track_caller]
-    fn wait_until_ready(&self) {
+    pub fn wait_until_ready(&self) {
         self.process()
             .wait_for_line(0, |line| line.contains("Kafka Server started"), LIMIT);
     }
@@ -230,17 +287,20 @@ impl Broker {
     #[track_caller]
     pub fn format_with_kafka_storage(&self, options: &[&str]) {
         let config = self.write_properties();
-        let arguments = [
-            "format",
-            "-t",
-            "JcR5cyqYRb6uV7VINHmQ1g",
-            "-c",
-            utf8(&config),
-        ];
+        let arguments = ["format", "-t", CLUSTER_ID, "-c", utf8(&config)];
         run_stock_tool("kafka-storage", &[&arguments[..], options].concat(), b"").expect_success();
     }
 
     fn properties(&self) -> String {
+        let of_cluster = self.cluster_properties.clone();
+        let mut text = of_cluster.unwrap_or_else(|| self.single_node_properties());
+        for (key, value) in &self.settings {
+            text += &format!("{key}={value}\n");
+        }
+        text
+    }
+
+    fn single_node_properties(&self) -> String {
         let (port, controller) = (self.port, self.controller_port);
         let mut text = format!(
             "process.roles=broker,controller\nnode.id=1\nlog.dirs={}\n",
@@ -260,12 +320,14 @@ impl Broker {
                      transaction.state.log.replication.factor=1\n\
                      transaction.state.log.min.isr=1\n";
         }
+        if !self.client_variables.is_empty() {
+            text = text.replace("PLAINTEXT://", "SSL://");
+            text = text.replace("PLAINTEXT:PLAINTEXT", "SSL:SSL");
+            text += "inter.broker.listener.name=SSL\n";
+        }
         if self.kind == BrokerKind::ApacheKafka {
             // A killed broker can register again only after its old session has expired.
             text += "broker.session.timeout.ms=600\nbroker.heartbeat.interval.ms=200\n";
-        }
-        for (key, value) in &self.settings {
-            text += &format!("{key}={value}\n");
         }
         text
     }
@@ -341,7 +403,12 @@ impl Broker {
 
     /// The address of the broker, as `host:port`.
     pub fn bootstrap(&self) -> String {
-        format!("127.0.0.1:{}", self.port)
+        format!("{}:{}", self.host, self.port)
+    }
+
+    /// The address of the controller listener, as `host:port`.
+    pub fn controller_address(&self) -> String {
+        format!("{}:{}", self.host, self.controller_port)
     }
 
     pub fn directory(&self) -> &Path {
@@ -388,7 +455,8 @@ impl Broker {
 impl Drop for Broker {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!("--- last output of the broker ---\n{}\n---", self.output());
+            let (address, output) = (self.bootstrap(), self.output());
+            eprintln!("--- last output of the broker at {address} ---\n{output}\n---");
         }
     }
 }

@@ -106,6 +106,17 @@ impl Container {
 
 impl Drop for Container {
     fn drop(&mut self) {
+        if std::thread::panicking()
+            && let Ok(log) = Command::new("docker")
+                .args(["logs", "--tail=30", &self.id])
+                .output()
+        {
+            let log = [log.stdout, log.stderr].concat();
+            eprintln!(
+                "--- last output of a container ---\n{}---",
+                String::from_utf8_lossy(&log)
+            );
+        }
         // The container may have ended and removed itself.
         let _ = Command::new("docker")
             .args(["rm", "--force", "--volumes", &self.id])

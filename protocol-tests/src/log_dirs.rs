@@ -1,6 +1,8 @@
 //! Log directories: those of Apache Kafka, brokers with two of them, and the files in them.
 
 use std::fs;
+use std::io::Write as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -108,4 +110,51 @@ pub fn checkpoint_offset(broker: &Broker, file: &str, topic: &str) -> i64 {
 /// The offset up to which partition 0 of a topic is compacted, or -1.
 pub fn compacted_up_to(broker: &Broker, topic: &str) -> i64 {
     checkpoint_offset(broker, "cleaner-offset-checkpoint", topic)
+}
+
+/// A small file system in memory, which is unmounted when dropped.
+pub struct SmallFileSystem(PathBuf);
+
+impl SmallFileSystem {
+    pub fn mount(path: &Path, size: &str) -> Self {
+        fs::create_dir_all(path).unwrap();
+        let option = format!("size={size}");
+        run_as_root(&["mount", "-t", "tmpfs", "-o", &option, "tmpfs", utf8(path)]);
+        Self(path.to_owned())
+    }
+
+    /// Fills the remaining space with one file.
+    pub fn fill(&self) {
+        let mut file = fs::File::create(self.filler()).expect("a new file");
+        while file.write_all(&[0; 4096]).is_ok() {}
+    }
+
+    /// Frees the space that [`Self::fill`] took.
+    pub fn free(&self) {
+        fs::remove_file(self.filler()).expect("the file exists");
+    }
+
+    fn filler(&self) -> PathBuf {
+        self.0.join("filler")
+    }
+}
+
+impl Drop for SmallFileSystem {
+    fn drop(&mut self) {
+        run_as_root(&["umount", "-l", utf8(&self.0)]);
+    }
+}
+
+/// Runs a command as root, with sudo if necessary.
+fn run_as_root(words: &[&str]) {
+    let is_root = fs::metadata("/proc/self").unwrap().uid() == 0;
+    let words = match is_root {
+        true => words.to_vec(),
+        false => [&["sudo", "-n"], words].concat(),
+    };
+    let status = Command::new(words[0]).args(&words[1..]).status().unwrap();
+    assert!(
+        status.success(),
+        "{words:?} failed: this test must run as root or with sudo"
+    );
 }

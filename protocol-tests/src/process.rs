@@ -112,6 +112,10 @@ impl RunningProgram {
         self.state.lock().lines.clone()
     }
 
+    pub fn line_count(&self) -> usize {
+        self.state.lock().lines.len()
+    }
+
     /// Returns the first line from number `from` on for which `is_wanted` returns true.
     #[track_caller]
     pub fn wait_for_line(

@@ -5,12 +5,13 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kafka_protocol::messages::{ApiKey, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, HeaderVersion, Request};
 
+use crate::bench::measure::sleep;
 use crate::load::frames::{i16_at, i32_at};
 
 /// A request that passed the proxy, with its response once there is one.
@@ -52,8 +53,15 @@ pub struct RecordingProxy {
 
 type Exchanges = Arc<Mutex<Vec<Exchange>>>;
 
+/// How long the requests of some APIs are held back.
+type Delays = &'static [(ApiKey, Duration)];
+
 impl RecordingProxy {
     pub fn start(port: u16, broker_port: u16) -> io::Result<Self> {
+        Self::start_with_delays(port, broker_port, &[])
+    }
+
+    pub fn start_with_delays(port: u16, broker_port: u16, delays: Delays) -> io::Result<Self> {
         let listener = TcpListener::bind(("127.0.0.1", port))?;
         let proxy = Self {
             port,
@@ -68,7 +76,7 @@ impl RecordingProxy {
                 }
                 // A client that cannot be served sees its connection close.
                 if let Ok(client) = client {
-                    let _ = forward_connection(number, client, broker_port, &exchanges);
+                    let _ = forward_connection(number, client, broker_port, delays, &exchanges);
                 }
             }
         });
@@ -100,6 +108,7 @@ fn forward_connection(
     connection: usize,
     client: TcpStream,
     broker_port: u16,
+    delays: Delays,
     exchanges: &Exchanges,
 ) -> io::Result<()> {
     let server = TcpStream::connect(("127.0.0.1", broker_port))?;
@@ -117,6 +126,11 @@ fn forward_connection(
                 answered_at: None,
                 response_frame: Bytes::new(),
             });
+            for (api, delay) in delays {
+                if *api as i16 == i16_at(frame, 4) {
+                    sleep(*delay);
+                }
+            }
         });
     });
     let recorded = exchanges.clone();

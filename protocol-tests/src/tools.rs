@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::Broker;
+use crate::log_dirs::utf8;
 use crate::process::{Output, RunningProgram, run};
 
 /// The time limit of a single tool.
@@ -31,6 +32,14 @@ pub fn tools_dir() -> PathBuf {
 pub fn kcat_with_input(broker: &Broker, arguments: &[&str], input: &[u8]) -> Output {
     let mut command = Command::new("kcat");
     command.args(["-b", &broker.bootstrap()]).args(arguments);
+    if !broker.client_variables().is_empty() {
+        let file = |name: &str| broker.tls_directory().join(name).display().to_string();
+        let (authority, own) = (file("ca.pem"), file("client.pem"));
+        command.args(["-X", "security.protocol=ssl"]);
+        command.args(["-X", &format!("ssl.ca.location={authority}")]);
+        command.args(["-X", &format!("ssl.certificate.location={own}")]);
+        command.args(["-X", &format!("ssl.key.location={own}")]);
+    }
     run("kcat", &mut command, input, LIMIT).expect_success()
 }
 
@@ -48,8 +57,8 @@ pub fn read_with_kcat(broker: &Broker, topic: &str, format: &str) -> Vec<u8> {
 
 /// Runs a client to its end and returns its standard output.
 #[track_caller]
-fn run_client(name: &str, mut command: Command) -> String {
-    run(name, &mut command, b"", LIMIT).expect_success().text()
+fn run_client(name: &str, command: &mut Command) -> String {
+    run(name, command, b"", LIMIT).expect_success().text()
 }
 
 fn python_command(script: &str, bootstrap: &str, arguments: &[&str]) -> Command {
@@ -66,14 +75,18 @@ fn python_command(script: &str, bootstrap: &str, arguments: &[&str]) -> Command 
 /// Runs a script of `protocol-tests/python` with the bootstrap server as its first argument.
 #[track_caller]
 pub fn run_python_script(script: &str, broker: &Broker, arguments: &[&str]) -> String {
-    run_client(
-        script,
-        python_command(script, &broker.bootstrap(), arguments),
-    )
+    let mut command = python_command(script, &broker.bootstrap(), arguments);
+    run_client(script, with_tls(&mut command, broker))
 }
 
 pub fn start_python_script(script: &str, broker: &Broker, arguments: &[&str]) -> RunningProgram {
-    start_python_script_at(script, &broker.bootstrap(), arguments)
+    let mut command = python_command(script, &broker.bootstrap(), arguments);
+    RunningProgram::start(script, with_tls(&mut command, broker))
+}
+
+/// Passes the settings for TLS to a client, if the broker needs them.
+fn with_tls<'a>(command: &'a mut Command, broker: &Broker) -> &'a mut Command {
+    command.envs(broker.client_variables().iter().cloned())
 }
 
 /// Starts a script of `protocol-tests/python` that connects to the address `bootstrap`.
@@ -88,23 +101,29 @@ fn client_source_dir(language: &str) -> PathBuf {
 fn go_command(broker: &Broker, arguments: &[&str]) -> Command {
     let mut command = Command::new(tools_dir().join("go/client"));
     command.arg(broker.bootstrap()).args(arguments);
+    with_tls(&mut command, broker);
     command
 }
 
 #[track_caller]
 pub fn run_go_client(broker: &Broker, arguments: &[&str]) -> String {
-    run_client("the Go client", go_command(broker, arguments))
+    run_client("the Go client", &mut go_command(broker, arguments))
 }
 
 pub fn start_go_client(broker: &Broker, arguments: &[&str]) -> RunningProgram {
     RunningProgram::start("the Go client", &mut go_command(broker, arguments))
 }
 
+pub fn start_go_client_at(bootstrap: &str, arguments: &[&str]) -> RunningProgram {
+    let mut command = Command::new(tools_dir().join("go/client"));
+    RunningProgram::start("the Go client", command.arg(bootstrap).args(arguments))
+}
+
 #[track_caller]
 pub fn run_rust_client(broker: &Broker, arguments: &[&str]) -> String {
     let mut command = Command::new(tools_dir().join("rust/client"));
     command.arg(broker.bootstrap()).args(arguments);
-    run_client("the Rust client", command)
+    run_client("the Rust client", with_tls(&mut command, broker))
 }
 
 fn node_command(script: &str, broker: &Broker, arguments: &[&str]) -> Command {
@@ -114,13 +133,14 @@ fn node_command(script: &str, broker: &Broker, arguments: &[&str]) -> Command {
         .arg(broker.bootstrap())
         .args(arguments)
         .env("NODE_PATH", tools_dir().join("node/node_modules"));
+    with_tls(&mut command, broker);
     command
 }
 
 /// Runs a script of `protocol-tests/node` with the bootstrap server as its first argument.
 #[track_caller]
 pub fn run_node_script(script: &str, broker: &Broker, arguments: &[&str]) -> String {
-    run_client(script, node_command(script, broker, arguments))
+    run_client(script, &mut node_command(script, broker, arguments))
 }
 
 pub fn start_node_script(script: &str, broker: &Broker, arguments: &[&str]) -> RunningProgram {
@@ -131,14 +151,13 @@ pub fn start_node_script(script: &str, broker: &Broker, arguments: &[&str]) -> R
 /// argument.
 #[track_caller]
 pub fn run_java_source(file: &str, broker: &Broker, arguments: &[&str]) -> String {
-    run_client(
-        file,
-        java_source_command(file, &broker.bootstrap(), arguments),
-    )
+    let mut command = java_source_command(file, &broker.bootstrap(), arguments);
+    run_client(file, with_tls(&mut command, broker))
 }
 
 pub fn start_java_source(file: &str, broker: &Broker, arguments: &[&str]) -> RunningProgram {
-    start_java_source_at(file, &broker.bootstrap(), arguments)
+    let mut command = java_source_command(file, &broker.bootstrap(), arguments);
+    RunningProgram::start(file, with_tls(&mut command, broker))
 }
 
 pub fn start_java_source_at(file: &str, bootstrap: &str, arguments: &[&str]) -> RunningProgram {
@@ -147,7 +166,7 @@ pub fn start_java_source_at(file: &str, bootstrap: &str, arguments: &[&str]) -> 
 
 #[track_caller]
 pub fn run_java_source_without_broker(file: &str, arguments: &[&str]) -> String {
-    run_client(file, java_source_args_command(file, arguments))
+    run_client(file, &mut java_source_args_command(file, arguments))
 }
 
 pub(crate) fn java_source_command(file: &str, bootstrap: &str, arguments: &[&str]) -> Command {
@@ -195,6 +214,7 @@ pub(crate) fn tool_class(name: &str) -> &'static str {
         "kafka-dump-log" => "kafka.tools.DumpLogSegments",
         "kafka-features" => "org.apache.kafka.tools.FeatureCommand",
         "kafka-get-offsets" => "org.apache.kafka.tools.GetOffsetShell",
+        "kafka-leader-election" => "org.apache.kafka.tools.LeaderElectionCommand",
         "kafka-log-dirs" => "org.apache.kafka.tools.LogDirsCommand",
         "kafka-metadata-quorum" => "org.apache.kafka.tools.MetadataQuorumCommand",
         "kafka-metadata-shell" => "org.apache.kafka.shell.MetadataShell",
@@ -203,6 +223,7 @@ pub(crate) fn tool_class(name: &str) -> &'static str {
         "kafka-replica-verification" => "org.apache.kafka.tools.ReplicaVerificationTool",
         "kafka-storage" => "kafka.tools.StorageTool",
         "kafka-topics" => "org.apache.kafka.tools.TopicCommand",
+        "kafka-transactions" => "org.apache.kafka.tools.TransactionsCommand",
         "kafka-verifiable-consumer" => "org.apache.kafka.tools.VerifiableConsumer",
         "kafka-verifiable-producer" => "org.apache.kafka.tools.VerifiableProducer",
         "connect-standalone" => "org.apache.kafka.connect.cli.ConnectStandalone",
@@ -229,7 +250,42 @@ pub fn run_stock_tool(name: &str, arguments: &[&str], input: &[u8]) -> Output {
 #[track_caller]
 pub fn run_tool(broker: &Broker, name: &str, arguments: &[&str]) -> String {
     let bootstrap = broker.bootstrap();
-    let arguments = [&["--bootstrap-server", &bootstrap], arguments].concat();
+    let mut arguments = [&["--bootstrap-server", &bootstrap], arguments].concat();
+    let variables = broker.client_variables().iter();
+    for (_, file) in variables.filter(|(name, _)| *name == "CLIENT_PROPERTIES") {
+        arguments.extend(["--command-config", file]);
+    }
     let output = run_stock_tool(name, &arguments, b"");
     output.expect_success().text()
+}
+
+/// Runs kafka-dump-log on these files. Fails if its output contains any of its error messages.
+#[track_caller]
+pub fn run_dump_log(options: &[&str], files: &[PathBuf]) -> String {
+    let names: Vec<_> = files.iter().map(|file| utf8(file)).collect();
+    let names = names.join(",");
+    let arguments = [options, &["--files", &names]].concat();
+    let output = run_stock_tool("kafka-dump-log", &arguments, b"").expect_success();
+    let text = output.text();
+    assert_eq!(output.stderr, "", "kafka-dump-log {options:?} {files:?}");
+    let mut dumped = 0;
+    for line in text.lines() {
+        dumped += usize::from(line.starts_with("Dumping "));
+        for fault in [
+            "Mismatches in",
+            "Found timestamp mismatch",
+            "Found out of order",
+            "not found in the log",
+            "Non-consecutive",
+            "Could not",
+            "Error",
+            "error at",
+            "trailing bytes",
+            "unsupported",
+        ] {
+            assert!(!line.contains(fault), "kafka-dump-log {options:?}: {line}");
+        }
+    }
+    assert_eq!(dumped, files.len(), "every file is dumped: {text:.2000}");
+    text
 }

@@ -100,14 +100,17 @@ pub fn delete_topic(client: &mut Connection, topic: &str) {
 /// the error code and the log start offset.
 #[track_caller]
 pub fn delete_records(client: &mut Connection, topic: &str, offset: i64) -> (i16, i64) {
+    let response = client.call(2, &delete_records_request(topic, offset));
+    let partition = &response.topics[0].partitions[0];
+    (partition.error_code, partition.low_watermark)
+}
+
+pub fn delete_records_request(topic: &str, offset: i64) -> DeleteRecordsRequest {
     let partition = DeleteRecordsPartition::default().with_offset(offset);
     let topic = DeleteRecordsTopic::default()
         .with_name(topic_name(topic))
         .with_partitions(vec![partition]);
-    let request = DeleteRecordsRequest::default()
+    DeleteRecordsRequest::default()
         .with_topics(vec![topic])
-        .with_timeout_ms(20_000);
-    let response = client.call(2, &request);
-    let partition = &response.topics[0].partitions[0];
-    (partition.error_code, partition.low_watermark)
+        .with_timeout_ms(20_000)
 }

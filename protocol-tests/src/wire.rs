@@ -40,7 +40,7 @@ pub struct Connection {
 impl Connection {
     #[track_caller]
     pub fn open(broker: &Broker) -> Self {
-        Self::open_to_port(broker.port())
+        Self::open_to_address(&broker.host, broker.port())
     }
 
     #[track_caller]
@@ -51,6 +51,18 @@ impl Connection {
     #[track_caller]
     pub fn open_to_address(address: &str, port: u16) -> Self {
         let stream = TcpStream::connect((address, port)).expect("the broker accepts a connection");
+        Self::of_stream(stream)
+    }
+
+    /// Connects to a node that may be down. `limit` applies to the connection and to each response.
+    pub fn try_open(address: &str, limit: Duration) -> io::Result<Self> {
+        let address = address.parse().map_err(io::Error::other)?;
+        let connection = Self::of_stream(TcpStream::connect_timeout(&address, limit)?);
+        connection.set_response_timeout(limit);
+        Ok(connection)
+    }
+
+    fn of_stream(stream: TcpStream) -> Self {
         stream.set_nodelay(true).expect("a socket option");
         let timeout = stream.set_write_timeout(Some(LIMIT));
         timeout.expect("a socket option");
@@ -95,13 +107,29 @@ impl Connection {
         response
     }
 
+    /// Calls a node that may close the connection or not respond.
+    #[track_caller]
+    pub fn try_call<R: Request>(&mut self, version: i16, request: &R) -> io::Result<R::Response> {
+        let correlation_id = self.next_correlation_id;
+        self.next_correlation_id += 1;
+        self.send(&frame(version, correlation_id, request))?;
+        let bytes = self.receive()?.ok_or(ErrorKind::UnexpectedEof)?;
+        let (id, response) = Self::decode_response(bytes, version);
+        assert_eq!(id, correlation_id, "the correlation id of the request");
+        Ok(response)
+    }
+
     /// Receives a response and returns its correlation id and body.
     #[track_caller]
     pub fn receive_response<R: Decodable + HeaderVersion>(&mut self, version: i16) -> (i32, R) {
-        let mut bytes = match self.receive() {
-            Ok(Some(bytes)) => bytes,
+        match self.receive() {
+            Ok(Some(bytes)) => Self::decode_response(bytes, version),
             other => panic!("no {} v{version}: {other:?}", std::any::type_name::<R>()),
-        };
+        }
+    }
+
+    #[track_caller]
+    fn decode_response<R: Decodable + HeaderVersion>(mut bytes: Bytes, version: i16) -> (i32, R) {
         let header = ResponseHeader::decode(&mut bytes, R::header_version(version));
         let response = R::decode(&mut bytes, version).expect("a response of this version");
         assert!(

@@ -14,7 +14,18 @@ const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 
 #[test]
 fn each_client_reads_the_records_of_all_other_clients() {
-    let mut broker = Broker::start();
+    check_clients(Broker::start());
+}
+
+#[test]
+fn each_client_reads_the_records_of_all_other_clients_over_tls() {
+    let mut broker = Broker::prepare(&[]);
+    broker.use_tls("required");
+    broker.restart();
+    check_clients(broker);
+}
+
+fn check_clients(mut broker: Broker) {
     thread::scope(|scope| {
         scope.spawn(|| run_java_source("JavaClient.java", &broker, &["write"]));
         scope.spawn(|| {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
 use protocol_tests::Broker;
+use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
 use protocol_tests::wire::{
     Connection, api_versions, create_topics, fetch, group_id, list_offsets, metadata, produce,
     str_bytes, topic_name,
@@ -41,6 +42,8 @@ fn every_listed_api_version_gets_a_valid_response() {
     add_classic_group_requests(&mut requests);
     add_consumer_group_requests(&mut requests);
     add_offset_requests(&mut requests);
+    let producer = TransactionalProducer::init(&mut client, "writer", TransactionVersion::V1);
+    add_transaction_requests(&mut requests, producer.id);
     add_security_requests(&mut requests);
 
     let listed = client.call(0, &ApiVersionsRequest::default()).api_keys;
@@ -374,6 +377,61 @@ fn add_offset_requests(requests: &mut RequestsByApi) {
             .with_group_id(group_id("simple"))
             .with_topics(vec![topic])
     });
+}
+
+fn add_transaction_requests(requests: &mut RequestsByApi, producer: ProducerId) {
+    let id = || TransactionalId(str_bytes("writer"));
+    add_request(requests, 0, move |version| {
+        let topic = add_partitions_to_txn_request::AddPartitionsToTxnTopic::default()
+            .with_name(topic_name("t"))
+            .with_partitions(vec![0]);
+        if version < 4 {
+            return AddPartitionsToTxnRequest::default()
+                .with_v3_and_below_transactional_id(id())
+                .with_v3_and_below_producer_id(producer)
+                .with_v3_and_below_topics(vec![topic]);
+        }
+        let transaction = add_partitions_to_txn_request::AddPartitionsToTxnTransaction::default()
+            .with_transactional_id(id())
+            .with_producer_id(producer)
+            .with_topics(vec![topic]);
+        AddPartitionsToTxnRequest::default().with_transactions(vec![transaction])
+    });
+    add_request(requests, 0, move |_| {
+        AddOffsetsToTxnRequest::default()
+            .with_transactional_id(id())
+            .with_producer_id(producer)
+            .with_group_id(group_id("simple"))
+    });
+    add_request(requests, 0, move |_| {
+        EndTxnRequest::default()
+            .with_transactional_id(id())
+            .with_producer_id(producer)
+    });
+    add_request(requests, 1, move |_| {
+        let topic = write_txn_markers_request::WritableTxnMarkerTopic::default()
+            .with_name(topic_name("t"))
+            .with_partition_indexes(vec![0, 7]);
+        let marker = write_txn_markers_request::WritableTxnMarker::default()
+            .with_producer_id(producer)
+            .with_topics(vec![topic]);
+        WriteTxnMarkersRequest::default().with_markers(vec![marker])
+    });
+    add_request(requests, 0, move |_| {
+        let topic = txn_offset_commit_request::TxnOffsetCommitRequestTopic::default()
+            .with_name(topic_name("t"))
+            .with_partitions(vec![Default::default()]);
+        TxnOffsetCommitRequest::default()
+            .with_transactional_id(id())
+            .with_producer_id(producer)
+            .with_group_id(group_id("simple"))
+            .with_topics(vec![topic])
+    });
+    add_request(requests, 0, move |_| {
+        DescribeTransactionsRequest::default()
+            .with_transactional_ids(vec![id(), str_bytes("nobody").into()])
+    });
+    add_request(requests, 0, |_| ListTransactionsRequest::default());
 }
 
 fn add_security_requests(requests: &mut RequestsByApi) {

@@ -8,9 +8,12 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use kafka_protocol::messages::ApiKey;
 use nix::sys::signal::Signal;
 use protocol_tests::Broker;
+use protocol_tests::broker::free_port;
 use protocol_tests::process::RunningProgram;
+use protocol_tests::recording_proxy::RecordingProxy;
 use protocol_tests::tools::{
     kcat, kcat_with_input, run_tool, start_go_client, start_java_source, start_node_script,
     start_python_script,
@@ -41,6 +44,30 @@ fn cooperative_librdkafka_group_members_read_every_record() {
 #[test]
 fn kafka_python_group_members_read_every_record() {
     check_group(&|broker| start_python_script("kafka_python_member.py", broker, &["t", "g"]));
+}
+
+/// The timing of a busy machine: the first rebalance could end before the member has the metadata of
+/// its topic, and each rebalance outlasts a poll. `python/member.py` describes why that matters.
+#[test]
+fn a_kafka_python_member_reads_after_slow_rebalances() {
+    const DELAYS: &[(ApiKey, Duration)] = &[
+        (ApiKey::Metadata, Duration::from_millis(500)),
+        (ApiKey::SyncGroup, Duration::from_millis(250)),
+    ];
+    let port = free_port();
+    let mut broker = Broker::prepare(&[("group.initial.rebalance.delay.ms", "0")]);
+    broker.set_option(
+        "advertised.listeners",
+        &format!("PLAINTEXT://127.0.0.1:{port}"),
+    );
+    let _proxy = RecordingProxy::start_with_delays(port, broker.port(), DELAYS).unwrap();
+    broker.restart();
+    kcat_with_input(&broker, &["-P", "-t", "t"], b"first\n");
+    // The first group also creates the topic of committed offsets, which takes Apache Kafka a while.
+    for group in ["first", "second"] {
+        let member = start_python_script("kafka_python_member.py", &broker, &["t", group]);
+        member.wait_for_line(0, |line| line.ends_with("got 0 0 first"), LIMIT);
+    }
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use protocol_tests::log_dirs::{files_below, utf8, with_suffix};
 use protocol_tests::text::{assert_same_bytes, difficult_text};
-use protocol_tests::tools::{run_stock_tool, run_tool};
+use protocol_tests::tools::{run_dump_log, run_stock_tool, run_tool};
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, SeededRandom};
 
@@ -231,42 +231,6 @@ fn valid_batches(dumped: &str) -> Vec<&str> {
     let invalid = batches.iter().find(|line| !line.contains(" isvalid: true"));
     assert!(!batches.is_empty() && invalid.is_none(), "{invalid:?}");
     batches
-}
-
-/// Runs kafka-dump-log on these files. Fails if its output contains any of its error messages.
-#[track_caller]
-fn run_dump_log(options: &[&str], files: &[PathBuf]) -> String {
-    let names: Vec<_> = files.iter().map(|file| utf8(file)).collect();
-    let names = names.join(",");
-    let arguments = [options, &["--files", &names]].concat();
-    let output = run_stock_tool("kafka-dump-log", &arguments, b"").expect_success();
-    let text = output.text();
-    assert_eq!(output.stderr, "", "kafka-dump-log {options:?} {files:?}");
-    let mut dumped = 0;
-    for line in text.lines() {
-        dumped += usize::from(line.starts_with("Dumping "));
-        for fault in [
-            "Mismatches in",
-            "Found timestamp mismatch",
-            "Found out of order",
-            "not found in the log",
-            "Non-consecutive",
-            "Could not",
-            "Error",
-            "error at",
-            "trailing bytes",
-            "unsupported",
-        ] {
-            assert!(!line.contains(fault), "kafka-dump-log {options:?}: {line}");
-        }
-    }
-    assert_eq!(
-        dumped,
-        files.len(),
-        "every file is dumped: {}",
-        first_lines(&text)
-    );
-    text
 }
 
 fn first_lines(text: &str) -> String {

@@ -31,6 +31,10 @@ const ON_PURPOSE: &[(&str, &str)] = &[
         "list-offsets/isolation 5",
         "INVALID_REQUEST is more specific than UNKNOWN_SERVER_ERROR",
     ),
+    (
+        "txn-mixed/broker api, no transactions",
+        "an empty response; Kafka never responds",
+    ),
     ("quotas-scram-acls/scram describe", NO_CREDENTIALS),
     ("quotas-scram-acls/scram describe all", NO_CREDENTIALS),
 ];

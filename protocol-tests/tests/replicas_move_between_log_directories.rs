@@ -4,14 +4,13 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write as _;
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::DescribeLogDirsRequest;
 use protocol_tests::log_dirs::{
-    move_replica, names_in, other_dir, prepare_with_two_log_dirs, start_with_two_log_dirs, utf8,
+    SmallFileSystem, move_replica, names_in, other_dir, prepare_with_two_log_dirs,
+    start_with_two_log_dirs, utf8,
 };
 use protocol_tests::tools::run_stock_tool;
 use protocol_tests::topics::{self, BROKER, alter_option, delete_records, delete_topic};
@@ -594,37 +593,6 @@ fn a_failure_of_the_metadata_log_directory_stops_the_broker() {
         fs::rename(directory.join("aside"), directory.join("aside2")).unwrap();
         broker.process().wait_for_exit(LIMIT);
     }
-}
-
-/// A small file system in memory, which is unmounted when dropped.
-struct SmallFileSystem(PathBuf);
-
-impl SmallFileSystem {
-    fn mount(path: &Path, size: &str) -> Self {
-        fs::create_dir_all(path).unwrap();
-        let option = format!("size={size}");
-        run_as_root(&["mount", "-t", "tmpfs", "-o", &option, "tmpfs", utf8(path)]);
-        Self(path.to_owned())
-    }
-}
-
-impl Drop for SmallFileSystem {
-    fn drop(&mut self) {
-        run_as_root(&["umount", "-l", utf8(&self.0)]);
-    }
-}
-
-fn run_as_root(words: &[&str]) {
-    let is_root = fs::metadata("/proc/self").unwrap().uid() == 0;
-    let words = match is_root {
-        true => words.to_vec(),
-        false => [&["sudo", "-n"], words].concat(),
-    };
-    let status = Command::new(words[0]).args(&words[1..]).status().unwrap();
-    assert!(
-        status.success(),
-        "{words:?} failed: this test must run as root or with sudo"
-    );
 }
 
 #[test]

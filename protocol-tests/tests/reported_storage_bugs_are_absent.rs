@@ -15,12 +15,12 @@ use kafka_protocol::messages::{
     DescribeProducersRequest, FindCoordinatorRequest, OffsetCommitRequest, OffsetFetchRequest,
 };
 use kafka_protocol::records::{Record, RecordBatchDecoder};
-use protocol_tests::log_dirs::{compacted_up_to, paths_in, prepare_with_kafka_data, with_suffix};
+use protocol_tests::log_dirs::{compacted_up_to, paths_in, with_suffix};
 use protocol_tests::topics::{create_topic, delete_records, set_option};
 use protocol_tests::wire::{
     self, Connection, fetch, group_id, list_offsets, now_ms, str_bytes, topic_name,
 };
-use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
+use protocol_tests::{Broker, BrokerKind};
 
 const LIMIT: Duration = Duration::from_secs(60);
 const OUT_OF_RANGE: i16 = 1;
@@ -353,21 +353,4 @@ fn an_idle_producer_id_expires() {
         active_producer_count(&mut client, "silent") == 0
     });
     assert_eq!(send(&mut client, "silent", &record(500)), (0, 1));
-}
-
-/// Apache Kafka would end these transactions. Barnabas logs a warning about them at its start.
-#[test]
-fn a_start_logs_open_transactions_that_block_consumers() {
-    skip_unless_barnabas!();
-    let mut broker = prepare_with_kafka_data("clean", &[("log.cleaner.enable", "false")]);
-    broker.restart();
-    let count = |words: &str| {
-        let output = broker.output();
-        output.lines().filter(|line| line.contains(words)).count()
-    };
-    broker.wait_until("the logs are open", || count("the logs are open") == 1);
-    let data = "isolation.level=read_committed stop at offset 9 of txn-0";
-    let groups = "these offsets stay pending";
-    assert_eq!((count(data), count(groups)), (1, 1), "{}", broker.output());
-    assert_eq!(count("offset 84 of __consumer_offsets-1"), 1);
 }

@@ -1,16 +1,26 @@
-//! Bugs that users of other brokers reported about transactional records, by their ids in the
-//! project's list. The tests append batches to the log of a stopped broker.
+//! Bugs that users of other brokers reported about transactions, by their ids in the
+//! project's list. Tests of fetches append batches to the log of a stopped broker.
 
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequestTopic;
+use kafka_protocol::messages::{FetchRequest, TxnOffsetCommitRequest};
 use kafka_protocol::records::Record;
-use protocol_tests::Broker;
+use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
+use protocol_tests::log_dirs::compacted_up_to;
+use protocol_tests::tools::read_with_kcat;
+use protocol_tests::topics::{create_topic, delete_topic, set_option};
+use protocol_tests::transactions::TransactionVersion::{V1, V2};
+use protocol_tests::transactions::{
+    GROUP, TRANSACTION, TransactionalProducer, describe_transaction, find_coordinator,
+    id_in_partition, init_request, read_committed, stable_offset, wait_for_state,
+};
 use protocol_tests::wire::{self, Connection, encode_batch, fetch, list_offsets};
+use protocol_tests::{Broker, BrokerKind};
 
 const UNCOMMITTED: i8 = 0;
 const COMMITTED: i8 = 1;
@@ -199,4 +209,221 @@ fn a_log_with_only_a_transaction_marker_can_be_read() {
         assert!(base_offsets(&row).is_empty(), "isolation {isolation}");
     }
     assert_eq!(connection.produce("left", -1, &[b"next"]), 1);
+}
+
+#[test]
+fn a_transaction_completes_although_one_of_its_topics_is_deleted() {
+    let broker = Broker::start();
+    let client = &mut Connection::open(&broker);
+    let mut producer = TransactionalProducer::init(client, "writer", V2);
+    for topic in ["kept", "deleted"] {
+        client.create_topic(topic, 1);
+        producer.send(client, topic, 0, "value");
+    }
+    delete_topic(client, "deleted");
+    producer.commit(client);
+    wait_for_state(client, "writer", "CompleteCommit");
+    assert_eq!(read_committed(client, "kept", 0).values, ["value"], "B154");
+}
+
+#[test]
+fn transactional_ids_expire_unless_their_transaction_is_open() {
+    const TRANSACTIONAL_ID_NOT_FOUND: i16 = 105;
+    let mut broker = Broker::start_with(&[("transaction.state.log.num.partitions", "1")]);
+    let client = &mut Connection::open(&broker);
+    client.create_topic("t", 1);
+    let [mut open, mut used, unused] =
+        ["open", "used", "unused"].map(|id| TransactionalProducer::init(client, id, V1));
+    open.send(client, "t", 0, "open");
+    used.send(client, "t", 0, "used");
+    used.commit(client);
+    broker.stop();
+    broker.set_option("transactional.id.expiration.ms", "1000");
+    broker.set_option(
+        "transaction.remove.expired.transaction.cleanup.interval.ms",
+        "100",
+    );
+    broker.restart();
+    let client = &mut Connection::open(&broker);
+    for id in ["used", "unused"] {
+        broker.wait_until("B160: the id expires", || {
+            describe_transaction(client, id).error_code == TRANSACTIONAL_ID_NOT_FOUND
+        });
+    }
+    assert_ne!(
+        TransactionalProducer::init(client, "unused", V1).id,
+        unused.id
+    );
+    open.commit(client);
+}
+
+#[test]
+fn old_producers_get_an_error_that_they_retry_while_there_is_no_coordinator() {
+    const COORDINATOR_NOT_AVAILABLE: i16 = 15;
+    let broker = Broker::start();
+    let client = &mut Connection::open(&broker);
+    client.create_topic_with_leaders("t", 1);
+    find_coordinator(client, GROUP, "g");
+    assert_eq!(stable_offset(client, "g", "t"), Some(-1));
+    let topic = TxnOffsetCommitRequestTopic::default()
+        .with_name(wire::topic_name("t"))
+        .with_partitions(vec![Default::default()]);
+    let request = TxnOffsetCommitRequest::default()
+        .with_transactional_id(wire::str_bytes("writer").into())
+        .with_group_id(wire::group_id("g"))
+        .with_topics(vec![topic]);
+    for version in 0..2 {
+        let error_code = client.call(version, &request).topics[0].partitions[0].error_code;
+        assert_eq!(error_code, COORDINATOR_NOT_AVAILABLE, "B158");
+    }
+}
+
+#[test]
+fn the_next_coordinator_completes_a_prepared_transaction() {
+    const CONCURRENT_TRANSACTIONS: i16 = 51;
+    let nodes =
+        [Roles::Both, Roles::Broker, Roles::Broker].map(|roles| (BrokerKind::from_env(), roles));
+    let settings = [
+        ("transaction.state.log.num.partitions", "3"),
+        // The test depends on the first leaders, which must not be fenced on a busy machine.
+        ("broker.session.timeout.ms", "6000"),
+    ];
+    let mut cluster = Cluster::start(&nodes, &[QUICK_FAILOVER, &settings].concat());
+    cluster.create_topic_on("__transaction_state", &[&[1, 2], &[2, 1], &[3, 1]], &[]);
+    cluster.create_topic_on("t", &[&[1], &[3]], &[]);
+    let [mut next, mut coordinator, mut leader] =
+        [1, 2, 3].map(|id| Connection::open(cluster.node(id)));
+    for number in 0..1000 {
+        let id = id_in_partition(&format!("{number} grüße 😀"), number % 3, 3);
+        assert_eq!(
+            find_coordinator(&mut next, TRANSACTION, &id),
+            number % 3 + 1,
+            "B157: {id}"
+        );
+    }
+
+    let id = id_in_partition("writer", 1, 3);
+    let mut producer = TransactionalProducer::init(&mut coordinator, &id, V2);
+    producer.send(&mut next, "t", 0, "value");
+    producer.send(&mut leader, "t", 1, "value");
+    cluster.kill(3);
+    producer.commit(&mut coordinator);
+    cluster.kill(2);
+    wait_for_state(&mut next, &id, "PrepareCommit");
+    assert_eq!(
+        next.call(4, &init_request(&id, 60_000)).error_code,
+        CONCURRENT_TRANSACTIONS,
+        "B152"
+    );
+    cluster.restart(3);
+    wait_for_state(&mut next, &id, "CompleteCommit");
+    for (partition, node) in [(0, 1), (1, 3)] {
+        let read = read_committed(&mut Connection::open(cluster.node(node)), "t", partition);
+        assert_eq!(read.values, ["value"], "B152");
+    }
+}
+
+/// Appends a record with a key of its own, which is so large that the next one starts a segment.
+fn fill_segment(client: &mut Connection, topic: &str) -> i64 {
+    let record = Record {
+        key: Some("filler".into()),
+        ..wire::record(0, &vec![0; 600_000])
+    };
+    let (error_code, offset) = client.try_produce_batch(topic, encode_batch(&[record]));
+    assert_eq!(error_code, 0);
+    offset
+}
+
+/// Closes the active segment and returns the base offset of the next one.
+fn roll(client: &mut Connection, topic: &str) -> i64 {
+    fill_segment(client, topic);
+    fill_segment(client, topic)
+}
+
+/// The offsets at which a consumer of committed records finds those of transactions.
+fn committed_offsets(broker: &Broker, topic: &str) -> Vec<i64> {
+    let text = String::from_utf8(read_with_kcat(broker, topic, "%k %o\n")).unwrap();
+    let offsets = text.lines().filter_map(|line| line.strip_prefix("key "));
+    offsets.map(|offset| offset.parse().unwrap()).collect()
+}
+
+#[test]
+fn compaction_replaces_a_value_only_by_a_committed_one() {
+    let broker = Broker::start_with(&[("log.cleaner.backoff.ms", "20")]);
+    let client = &mut Connection::open(&broker);
+    for (topic, commit) in [("committed", true), ("aborted", false)] {
+        create_topic(
+            client,
+            topic,
+            &[
+                ("segment.bytes", "1048576"),
+                ("min.cleanable.dirty.ratio", "0"),
+            ],
+        );
+        let mut producer = TransactionalProducer::init(client, topic, V2);
+        producer.send(client, topic, 0, "old");
+        producer.commit(client);
+        wait_for_state(client, topic, "CompleteCommit");
+        let open = roll(client, topic) + 1;
+        producer.send(client, topic, 0, "new");
+        roll(client, topic);
+        set_option(client, topic, "cleanup.policy", "compact");
+        broker.wait_until("the stable part is compacted", || {
+            compacted_up_to(&broker, topic) > 0
+        });
+        assert_eq!(committed_offsets(&broker, topic), [0]);
+        assert!(compacted_up_to(&broker, topic) <= open);
+
+        producer.end(client, commit);
+        wait_for_state(
+            client,
+            topic,
+            if commit {
+                "CompleteCommit"
+            } else {
+                "CompleteAbort"
+            },
+        );
+        let end = roll(client, topic);
+        broker.wait_until("everything is compacted", || {
+            compacted_up_to(&broker, topic) == end
+        });
+        assert_eq!(
+            committed_offsets(&broker, topic),
+            [if commit { open } else { 0 }]
+        );
+    }
+}
+
+/// As in Apache Kafka, retention does not wait for a transaction.
+#[test]
+fn a_transaction_stays_open_when_retention_deletes_its_first_records() {
+    let mut broker = Broker::start_with(&[
+        ("log.retention.check.interval.ms", "50"),
+        ("log.initial.task.delay.ms", "0"),
+    ]);
+    let client = &mut Connection::open(&broker);
+    create_topic(
+        client,
+        "t",
+        &[("segment.bytes", "1048576"), ("retention.bytes", "1")],
+    );
+    let mut producer = TransactionalProducer::init(client, "writer", V2);
+    producer.send(client, "t", 0, "deleted");
+    let start = roll(client, "t");
+    producer.send(client, "t", 0, "aborted");
+    broker.wait_until("the first segment is deleted", || {
+        client.start_offset("t") == start
+    });
+    assert!(committed_offsets(&broker, "t").is_empty());
+    broker.kill();
+    broker.restart();
+    assert!(committed_offsets(&broker, "t").is_empty(), "B144");
+
+    let client = &mut Connection::open(&broker);
+    producer.abort(client);
+    producer.send(client, "t", 0, "committed");
+    producer.commit(client);
+    wait_for_state(client, "writer", "CompleteCommit");
+    assert_eq!(committed_offsets(&broker, "t"), [start + 3]);
 }

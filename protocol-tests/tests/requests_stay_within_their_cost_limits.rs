@@ -31,6 +31,7 @@ fn produce_load(broker: &Broker, batch: Batch, depth: usize) -> ProduceLoad {
     };
     let mut load = ProduceLoad {
         port: broker.port(),
+        tls: None,
         targets: vec![target],
         batch,
         acks: 1,
@@ -46,6 +47,7 @@ fn produce_load(broker: &Broker, batch: Batch, depth: usize) -> ProduceLoad {
 fn fetch_load(load: &ProduceLoad, bytes: u64) -> FetchLoad {
     FetchLoad {
         port: load.port,
+        tls: None,
         targets: load.targets.clone(),
         batch: load.batch.clone(),
         fetch_bytes: FETCH,

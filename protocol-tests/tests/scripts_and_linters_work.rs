@@ -1,13 +1,15 @@
 //! Runs the scripts of the project in a copy where `cargo` builds nothing and all tools exist.
 
 use std::fs::{self, Permissions};
+use std::net::TcpListener;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use protocol_tests::broker::binary;
-use protocol_tests::process::{Output, run};
+use nix::sys::signal::Signal;
+use protocol_tests::broker::{binary, free_port};
+use protocol_tests::process::{Output, RunningProgram, run};
 use protocol_tests::tools::tools_dir;
 use protocol_tests::{Broker, skip_unless_barnabas};
 use tempfile::TempDir;
@@ -31,7 +33,7 @@ impl ScriptsCopy {
         // This replacement for cargo prints its arguments and the variables set for tests.
         copy.write_executable(
             "bin/cargo",
-            "#!/bin/sh\necho \"cargo $*\"\nenv | grep -E '^(BARNABAS_CRASH|PROTOCOL_TESTS)_'\n\
+            "#!/bin/sh\necho \"cargo $*\"\nenv | grep -E '^(BARNABAS_CRASH|BARNABAS_CLUSTER|PROTOCOL_TESTS)_'\n\
              [ \"$1\" != test ] || echo 'test result: ok. 3 passed; 0 failed'\n",
         );
         let built = copy.directory.path().join("target/dist");
@@ -91,6 +93,12 @@ fn scripts_accept_their_documented_options() {
             1,
             "unknown name: nobody",
         ),
+        ("cluster-seeds --help", 0, "scripts/cluster-seeds 500 20000"),
+        ("cluster-seeds 500 20000", 0, "BARNABAS_CLUSTER_FIRST=20000"),
+        ("cluster --help", 0, "--dir DIRECTORY"),
+        ("cluster --port", 2, "--port 19092"),
+        ("cluster --binary false", 1, "did not start"),
+        ("cluster-kills 7", 0, "PROTOCOL_TESTS_KILLS=7"),
         ("crash-seeds --help", 0, "scripts/crash-seeds 500 20000"),
         ("crash-seeds 500 20000", 0, "BARNABAS_CRASH_SEEDS=500"),
         ("crash-seeds 500 20000", 0, "BARNABAS_CRASH_FIRST=20000"),
@@ -114,6 +122,53 @@ fn scripts_accept_their_documented_options() {
         let all = output.all_text();
         assert_eq!(output.status.code(), Some(exit), "{line}: {all}");
         assert!(all.contains(words), "{line}: {all}");
+    }
+}
+
+#[test]
+fn the_cluster_script_runs_three_nodes_and_keeps_their_data() {
+    const LIMIT: Duration = Duration::from_secs(90);
+    skip_unless_barnabas!();
+    let directory = tempfile::tempdir().unwrap();
+    let are_free = |first: &u16| {
+        (*first..first + 6).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok())
+    };
+    let port = std::iter::repeat_with(free_port).find(are_free).unwrap();
+    let mut command =
+        Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/cluster"));
+    command.arg("--binary").arg(binary());
+    command.arg("--dir").arg(directory.path());
+    command.args(["--port", &port.to_string(), "num.partitions=2"]);
+    for expected in ["hello\n", "hello\nhello\n"] {
+        let script = RunningProgram::start("scripts/cluster", &mut command);
+        let ready = script.wait_for_line(0, |line| line.contains("is ready at"), LIMIT);
+        let kcat = |arguments: &[&str]| {
+            let mut command = Command::new("kcat");
+            command.args([
+                "-t",
+                "t",
+                "-p",
+                "1",
+                "-b",
+                ready.rsplit(' ').next().unwrap(),
+            ]);
+            run("kcat", command.args(arguments), b"hello\n", LIMIT)
+                .expect_success()
+                .text()
+        };
+        kcat(&["-P", "-X", "enable.idempotence=true"]);
+        assert_eq!(kcat(&["-C", "-e"]), expected);
+        script.signal(Signal::SIGTERM);
+        assert!(script.wait_for_exit(LIMIT).success(), "{}", script.output());
+        assert!(are_free(&port), "all nodes have ended");
+    }
+    for id in 1..=3 {
+        assert!(
+            directory
+                .path()
+                .join(format!("node-{id}/data/t-1"))
+                .exists()
+        );
     }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! The story is that of python/story.py, the tasks are those of python/kafka_python_client.py.
 
+mod tls;
+
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::process::exit;
@@ -33,7 +35,11 @@ async fn main() {
         fail("client BOOTSTRAP write|read TOPICS...");
     };
     let work = async {
-        let client = ClientBuilder::new(vec![bootstrap.clone()]).build().await?;
+        let mut builder = ClientBuilder::new(vec![bootstrap.clone()]);
+        if let Some(config) = tls::config() {
+            builder = builder.tls_config(config);
+        }
+        let client = builder.build().await?;
         match task.as_str() {
             "write" => write(&client).await,
             _ => read(&client, topics).await,

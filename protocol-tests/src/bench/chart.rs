@@ -14,6 +14,7 @@ const FONT: &str = "font-family=\"sans-serif\" font-size=\"12\"";
 fn colour_of(kind: ContestantKind) -> &'static str {
     match kind {
         ContestantKind::Barnabas => "#0b6e4f",
+        ContestantKind::Earlier => "#74c69d",
         ContestantKind::KafkaTuned => "#c1121f",
         ContestantKind::Kafka => "#f4a261",
         ContestantKind::Control => "#6c757d",

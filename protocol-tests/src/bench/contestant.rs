@@ -7,18 +7,25 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::DeleteTopicsRequest;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use nix::sys::signal::Signal;
+use rustls::ClientConfig;
 
 use super::measure::sleep;
-use crate::broker::{free_port, listener_properties, without_kafka_variables};
+use crate::broker::{
+    BrokerKind, CLUSTER_ID, free_port, listener_properties, without_kafka_variables,
+};
+use crate::certificates;
+use crate::cluster::{Cluster, Roles};
 use crate::load::batch::Batch;
 use crate::load::frames::TopicIdPartition;
 use crate::load::invalid;
 use crate::load::produce::{self, ProduceLoad};
+use crate::load::stream;
 use crate::process::{RunningProgram, run};
 use crate::tools::java;
 use crate::wire::{Connection, topic_name};
@@ -33,6 +40,8 @@ const FEW: usize = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum ContestantKind {
     Barnabas,
+    /// Another build of Barnabas, to measure what a change costs.
+    Earlier,
     /// Apache Kafka with threads, socket buffers and heap for a machine with two cores.
     KafkaTuned,
     /// Apache Kafka with the configuration that it is shipped with.
@@ -41,11 +50,18 @@ pub enum ContestantKind {
 }
 
 impl ContestantKind {
-    pub const ALL: [Self; 4] = [Self::Barnabas, Self::KafkaTuned, Self::Kafka, Self::Control];
+    pub const ALL: [Self; 5] = [
+        Self::Barnabas,
+        Self::Earlier,
+        Self::KafkaTuned,
+        Self::Kafka,
+        Self::Control,
+    ];
 
     pub fn name(self) -> &'static str {
         match self {
             Self::Barnabas => "barnabas",
+            Self::Earlier => "earlier",
             Self::KafkaTuned => "kafka-tuned",
             Self::Kafka => "kafka",
             Self::Control => "control",
@@ -55,6 +71,7 @@ impl ContestantKind {
     pub fn title(self) -> &'static str {
         match self {
             Self::Barnabas => "Barnabas",
+            Self::Earlier => "Barnabas, earlier build",
             Self::KafkaTuned => "Kafka, tuned",
             Self::Kafka => "Kafka, as shipped",
             Self::Control => "control",
@@ -72,7 +89,7 @@ impl ContestantKind {
     fn broker_settings(self) -> &'static [(&'static str, &'static str)] {
         match self {
             Self::Control => &[],
-            Self::Barnabas => BOTH,
+            Self::Barnabas | Self::Earlier => BOTH,
             Self::KafkaTuned => TUNED,
             Self::Kafka => SHIPPED,
         }
@@ -91,7 +108,7 @@ impl ContestantKind {
                 "-Djava.awt.headless=true",
             ],
             // The options that kafka-server-start.sh and kafka-run-class.sh set.
-            Self::Kafka | Self::Barnabas | Self::Control => &[
+            Self::Kafka | Self::Barnabas | Self::Earlier | Self::Control => &[
                 "-Xmx1G",
                 "-Xms1G",
                 "-server",
@@ -155,8 +172,16 @@ const TUNED: &[(&str, &str)] = &[
 pub struct Programs {
     /// The Barnabas binary under test.
     pub barnabas: PathBuf,
+    /// The binary to compare it with.
+    pub earlier: Option<PathBuf>,
     /// This program, which also runs the control broker.
     pub bench: PathBuf,
+}
+
+fn start_command(binary: &Path, config: &str) -> Command {
+    let mut command = Command::new(binary);
+    command.args(["start", "--config", config]);
+    command
 }
 
 /// A broker with its own directory and port. Killed when dropped.
@@ -166,6 +191,8 @@ pub struct Contestant {
     pub directory: PathBuf,
     programs: Programs,
     controller_port: u16,
+    tls_port: u16,
+    uses_tls: bool,
     process: Option<RunningProgram>,
     is_shared: bool,
     topics: HashMap<String, TopicIdPartition>,
@@ -183,6 +210,8 @@ impl Contestant {
             directory,
             programs: programs.clone(),
             controller_port: free_port(),
+            tls_port: free_port(),
+            uses_tls: false,
             process: None,
             is_shared: false,
             topics: HashMap::new(),
@@ -190,9 +219,55 @@ impl Contestant {
         })
     }
 
+    /// Prepares a cluster whose nodes have the program and the settings of this contestant.
+    pub fn prepare_cluster(&self, nodes: usize) -> Cluster {
+        let kind = match self.kind.is_java() {
+            true => BrokerKind::ApacheKafka,
+            false => BrokerKind::Barnabas,
+        };
+        let mut cluster = Cluster::prepare(
+            &vec![(kind, Roles::Both); nodes],
+            self.kind.broker_settings(),
+        );
+        for id in cluster.ids() {
+            let node = cluster.node_mut(id);
+            node.java_options = self.kind.java_options();
+            node.binary = match self.kind {
+                ContestantKind::Earlier => self.programs.earlier.clone(),
+                _ => Some(self.programs.barnabas.clone()),
+            };
+        }
+        cluster
+    }
+
     pub fn suspended_between_samples(mut self) -> Self {
         self.is_shared = true;
         self
+    }
+
+    /// Adds a listener with TLS, which makes the start slower.
+    pub fn use_tls(&mut self) {
+        self.uses_tls = true;
+    }
+
+    pub fn tls_port(&self) -> u16 {
+        self.tls_port
+    }
+
+    /// The port of the listener with TLS if there are settings for it, or of the one without.
+    pub fn port_for(&self, tls: Option<&Arc<ClientConfig>>) -> u16 {
+        match tls {
+            Some(_) => self.tls_port,
+            None => self.port,
+        }
+    }
+
+    pub fn tls_config(&self) -> io::Result<Arc<ClientConfig>> {
+        stream::tls_config(&self.certificates())
+    }
+
+    fn certificates(&self) -> PathBuf {
+        self.directory.join("certificates")
     }
 
     /// Formats the log directory if the broker requires it, and returns the time that this took.
@@ -200,7 +275,7 @@ impl Contestant {
         let began = Instant::now();
         let config = self.write_config()?;
         if self.kind.is_java() && !self.data().exists() {
-            let arguments = ["format", "-t", "JcR5cyqYRb6uV7VINHmQ1g", "-c", &config];
+            let arguments = ["format", "-t", CLUSTER_ID, "-c", &config];
             // The options that the stock script sets.
             let mut command = java(
                 "log4j2-tools.properties",
@@ -217,10 +292,10 @@ impl Contestant {
     pub fn launch(&mut self) -> io::Result<Instant> {
         let config = self.write_config()?;
         let mut command = match self.kind {
-            ContestantKind::Barnabas => {
-                let mut command = Command::new(&self.programs.barnabas);
-                command.args(["start", "--config", &config]);
-                command
+            ContestantKind::Barnabas => start_command(&self.programs.barnabas, &config),
+            ContestantKind::Earlier => {
+                let earlier = self.programs.earlier.as_ref();
+                start_command(earlier.expect("--earlier names the binary"), &config)
             }
             ContestantKind::Control => {
                 let mut command = Command::new(&self.programs.bench);
@@ -265,6 +340,27 @@ impl Contestant {
             self.data().display(),
             listener_properties(port, controller)
         );
+        if self.uses_tls {
+            let directory = self.certificates();
+            if !directory.exists() {
+                certificates::create(&directory);
+            }
+            let clients = format!(
+                "PLAINTEXT://127.0.0.1:{port},SSL://127.0.0.1:{}",
+                self.tls_port
+            );
+            // The last value of a property applies.
+            lines += &format!(
+                "listeners={clients},CONTROLLER://127.0.0.1:{controller}\n\
+                 advertised.listeners={clients}\n\
+                 listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT\n"
+            );
+            let key = directory.join("server.pem");
+            lines += &format!(
+                "ssl.keystore.type=PEM\nssl.keystore.location={}\n",
+                key.display()
+            );
+        }
         let frozen = self.is_shared.then_some(&FROZEN);
         for (key, value) in self.kind.broker_settings().iter().chain(frozen) {
             lines += &format!("{key}={value}\n");

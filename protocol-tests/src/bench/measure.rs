@@ -21,6 +21,20 @@ pub fn cpu_time(pid: i32) -> io::Result<Duration> {
     Ok(clock.now()?.into())
 }
 
+/// Returns the CPU time of the threads in which a Java virtual machine compiles its code.
+pub fn compiler_cpu_time(pid: i32) -> io::Result<Duration> {
+    let mut nanos = 0;
+    for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
+        let thread = thread?.path();
+        // Linux shortens names such as "C2 CompilerThread0". A thread may just have ended.
+        let name = fs::read_to_string(thread.join("comm")).unwrap_or_default();
+        if name.contains(" CompilerThre") {
+            nanos += proc_number(&format!("{}/schedstat", thread.display()), "")?;
+        }
+    }
+    Ok(Duration::from_nanos(nanos))
+}
+
 /// Returns the bytes that a process has read from files and sockets, whether cached or not.
 pub fn bytes_read(pid: i32) -> io::Result<u64> {
     proc_number(&format!("/proc/{pid}/io"), "rchar:")

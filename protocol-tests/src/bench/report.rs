@@ -157,6 +157,7 @@ pub fn markdown_page(samples: &[StoredSample], machine: &str, notes: &str) -> St
     markdown_page += notes.get("").map_or("", |words| words);
     markdown_page += "\n\n## The table\n\n";
     markdown_page += &results_table(&sheets);
+    markdown_page += &earlier_build_table(&sheets);
     markdown_page += "\n`×` is the median of ratios within rounds, with its 90 % interval (bootstrap). A round is \
              not counted when the hypervisor kept more than 5 % of the time, others had more than a \
              quarter of the machine (unless they are the load), or the control broker was more than a quarter \
@@ -246,6 +247,36 @@ fn results_table(reports: &[CellReport<'_>]) -> String {
         }
     }
     table
+}
+
+/// The comparison with an earlier build; empty if none took part.
+fn earlier_build_table(reports: &[CellReport<'_>]) -> String {
+    let mut rows = String::new();
+    for report in reports {
+        for figure in report.cell.figures {
+            let figures = [ContestantKind::Barnabas, ContestantKind::Earlier]
+                .map(|kind| report.figure(kind, figure.key));
+            let ratio = report.ratio(ContestantKind::Earlier, figure.key);
+            if let ([Some(now), Some(earlier)], Some(ratio)) = (figures, ratio) {
+                let _ = writeln!(
+                    rows,
+                    "| {} | {} {} | {} | {} | {} |",
+                    report.cell.title,
+                    figure.title,
+                    figure.unit,
+                    rounded(now.median),
+                    rounded(earlier.median),
+                    format_interval(&ratio)
+                );
+            }
+        }
+    }
+    match rows.is_empty() {
+        true => rows,
+        false => format!(
+            "\n| cell | figure | this build | earlier build | × earlier |\n|---|---|---|---|---|\n{rows}"
+        ),
+    }
 }
 
 fn goals_summary(report: &CellReport<'_>, figure: &Figure) -> String {

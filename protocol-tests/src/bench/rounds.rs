@@ -128,6 +128,10 @@ impl RoundRunner<'_> {
             eprintln!("starting {}", kind.name());
             let contestant = Contestant::new(*kind, &self.plan.programs, self.directory)?;
             let mut contestant = contestant.suspended_between_samples();
+            let uses_tls = self.plan.cells.iter().any(|cell| cell.uses_tls);
+            if uses_tls && *kind != ContestantKind::Control {
+                contestant.use_tls();
+            }
             contestant.start()?;
             eprintln!("warming {}", kind.name());
             let span = if kind.is_java() { 15 } else { 1 };

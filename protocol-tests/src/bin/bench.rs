@@ -13,8 +13,8 @@ use protocol_tests::bench::rounds::{self, BenchmarkPlan};
 use protocol_tests::load::control;
 
 const HELP: &str = "\
-bench run --out DIR [--barnabas FILE] [--cells A,B] [--contestants A,B] [--rounds N]
-    measures, and adds the raw results to DIR
+bench run --out DIR [--barnabas FILE] [--earlier FILE] [--cells A,B] [--contestants A,B] [--rounds N]
+    measures, and adds the raw results to DIR; an earlier binary is compared in the same rounds
 bench report DIR
     writes README.md and the charts from the raw results and notes.md in DIR
 bench cells
@@ -57,10 +57,11 @@ fn parse_options(options: &[&str]) -> io::Result<BenchmarkPlan> {
     let bench = std::env::current_exe()?;
     let mut plan = BenchmarkPlan {
         cells: ALL.iter().collect(),
-        contestants: ContestantKind::ALL.to_vec(),
+        contestants: Vec::new(),
         rounds: None,
         programs: Programs {
             barnabas: bench.with_file_name("barnabas"),
+            earlier: None,
             bench,
         },
         out: PathBuf::new(),
@@ -73,11 +74,19 @@ fn parse_options(options: &[&str]) -> io::Result<BenchmarkPlan> {
         match *word {
             "--out" => plan.out = value.into(),
             "--barnabas" => plan.programs.barnabas = value.into(),
+            "--earlier" => plan.programs.earlier = Some(value.into()),
             "--rounds" => plan.rounds = Some(value.parse().map_err(io::Error::other)?),
             "--cells" => plan.cells = parse_list(value, cells::cell_by_name)?,
             "--contestants" => plan.contestants = parse_list(value, ContestantKind::by_name)?,
             other => return Err(io::Error::other(format!("unknown option: {other}"))),
         }
+    }
+    if plan.contestants.is_empty() {
+        plan.contestants = ContestantKind::ALL.to_vec();
+    }
+    if plan.programs.earlier.is_none() {
+        let is_known = |kind: &ContestantKind| *kind != ContestantKind::Earlier;
+        plan.contestants.retain(is_known);
     }
     if plan.out.as_os_str().is_empty() {
         return Err(io::Error::other("--out DIR is required"));

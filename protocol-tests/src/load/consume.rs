@@ -1,21 +1,21 @@
-//! Consumers that read only the start of each Fetch response. The kernel discards the records
-//! (`MSG_TRUNC`).
+//! Consumers that read only the start of each Fetch response. Without TLS, the kernel discards the
+//! records (`MSG_TRUNC`).
 
 use std::io::{self, Read, Write};
-use std::net::TcpStream;
-use std::os::fd::AsRawFd;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use nix::sys::socket::{MsgFlags, recv};
+use rustls::ClientConfig;
 
 use super::batch::Batch;
 use super::frames::{
     FETCH_HEAD, FetchFrame, FetchResponseHead, TopicIdPartition, i32_at, parse_fetch_head,
 };
 use super::produce::correlation_id;
-use super::{LoadTotals, connect, invalid};
+use super::stream::LoadStream;
+use super::{LoadTotals, invalid};
 
 /// The bytes read from the start of a response. The length field may be four bytes longer than in
 /// the shortest response.
@@ -31,6 +31,8 @@ const DRAIN: usize = 4 << 20;
 #[derive(Clone, Debug)]
 pub struct FetchLoad {
     pub port: u16,
+    /// The settings for TLS; `None` without it.
+    pub tls: Option<Arc<ClientConfig>>,
     pub targets: Vec<TopicIdPartition>,
     pub batch: Batch,
     pub fetch_bytes: i32,
@@ -72,7 +74,8 @@ fn consume(
     target: TopicIdPartition,
     stop: &AtomicBool,
 ) -> io::Result<LoadTotals> {
-    let mut consumer = Consumer::open(load.port, target, POLL, load.fetch_bytes)?;
+    let stream = LoadStream::open(load.port, load.tls.as_ref())?;
+    let mut consumer = Consumer::new(stream, target, POLL, load.fetch_bytes);
     let mut done = LoadTotals::default();
     let mut offset = 0;
     while done.bytes < load.bytes && !stop.load(Ordering::Relaxed) {
@@ -93,7 +96,7 @@ fn consume(
 }
 
 pub(super) struct Consumer {
-    stream: TcpStream,
+    stream: LoadStream,
     frame: FetchFrame,
     sent: u64,
     head: [u8; LOOKED_AT],
@@ -109,14 +112,24 @@ impl Consumer {
         max_wait: Duration,
         max_bytes: i32,
     ) -> io::Result<Self> {
-        Ok(Self {
-            stream: connect(port)?,
+        let stream = LoadStream::open(port, None)?;
+        Ok(Self::new(stream, target, max_wait, max_bytes))
+    }
+
+    fn new(
+        stream: LoadStream,
+        target: TopicIdPartition,
+        max_wait: Duration,
+        max_bytes: i32,
+    ) -> Self {
+        Self {
+            stream,
             frame: FetchFrame::new(target, max_wait, max_bytes),
             sent: 0,
             head: [0; LOOKED_AT],
             left: 0,
             trash: vec![0; DRAIN],
-        })
+        }
     }
 
     /// Sends a Fetch request and reads the start of its response.
@@ -139,10 +152,9 @@ impl Consumer {
     }
 
     pub(super) fn discard_records(&mut self) -> io::Result<()> {
-        let flags = MsgFlags::MSG_TRUNC | MsgFlags::MSG_WAITALL;
         while self.left > 0 {
             let most = self.left.min(DRAIN);
-            match recv(self.stream.as_raw_fd(), &mut self.trash[..most], flags)? {
+            match self.stream.discard(&mut self.trash[..most])? {
                 0 => return Err(invalid("the broker closed the connection")),
                 taken => self.left -= taken,
             }

@@ -2,11 +2,15 @@
 
 use std::io::{self, Write};
 use std::net::TcpStream;
+use std::sync::Arc;
 use std::time::Duration;
+
+use rustls::ClientConfig;
 
 use super::connect;
 use super::frames::{FetchFrame, TopicIdPartition};
 use super::produce::first_frame;
+use super::stream::LoadStream;
 use crate::wire::{api_versions, frame};
 
 /// Opens this number of connections. Each sends one ApiVersions request, as clients do.
@@ -15,6 +19,23 @@ pub fn open_connections(port: u16, count: usize) -> io::Result<Vec<TcpStream>> {
     (0..count)
         .map(|_| {
             let mut stream = connect(port)?;
+            stream.write_all(&request)?;
+            skip_response(&mut stream)?;
+            Ok(stream)
+        })
+        .collect()
+}
+
+/// Like [`open_connections`], with TLS.
+pub fn open_tls_connections(
+    port: u16,
+    tls: &Arc<ClientConfig>,
+    count: usize,
+) -> io::Result<Vec<LoadStream>> {
+    let request = frame(3, 1, &api_versions());
+    (0..count)
+        .map(|_| {
+            let mut stream = LoadStream::open(port, Some(tls))?;
             stream.write_all(&request)?;
             skip_response(&mut stream)?;
             Ok(stream)
@@ -34,11 +55,11 @@ pub fn start_long_polls(
     Ok(())
 }
 
-fn skip_response(stream: &mut TcpStream) -> io::Result<()> {
+fn skip_response(stream: &mut impl io::Read) -> io::Result<()> {
     let mut bytes = Vec::new();
     let mut piece = [0; 4096];
     while first_frame(&bytes)?.is_none() {
-        match io::Read::read(stream, &mut piece)? {
+        match stream.read(&mut piece)? {
             0 => return Err(io::ErrorKind::UnexpectedEof.into()),
             read => bytes.extend(&piece[..read]),
         }

@@ -2,11 +2,15 @@
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
+use std::sync::Arc;
 use std::thread;
 use std::time::Instant;
 
+use rustls::ClientConfig;
+
 use super::batch::Batch;
 use super::frames::{ProduceFrame, TopicIdPartition, i32_at, produced_offset, set_correlation_id};
+use super::stream::LoadStream;
 use super::{LoadTotals, connect, invalid};
 
 const READ: usize = 64 << 10;
@@ -15,6 +19,8 @@ const READ: usize = 64 << 10;
 #[derive(Clone, Debug)]
 pub struct ProduceLoad {
     pub port: u16,
+    /// The settings for TLS; `None` without it.
+    pub tls: Option<Arc<ClientConfig>>,
     /// The partition of each connection; a partition may be listed more than once.
     pub targets: Vec<TopicIdPartition>,
     pub batch: Batch,
@@ -29,6 +35,7 @@ impl ProduceLoad {
     pub fn new(port: u16, targets: Vec<TopicIdPartition>, batch: Batch) -> Self {
         Self {
             port,
+            tls: None,
             targets,
             batch,
             acks: 1,
@@ -65,7 +72,7 @@ pub fn run(load: &ProduceLoad) -> io::Result<LoadTotals> {
 
 /// A connection with one frame for each request in flight, side by side to send several at once.
 struct LoadConnection {
-    stream: TcpStream,
+    stream: LoadStream,
     frames: Vec<u8>,
     frame: usize,
     depth: u64,
@@ -77,7 +84,7 @@ impl LoadConnection {
     fn open(load: &ProduceLoad, target: TopicIdPartition) -> io::Result<Self> {
         let frame = ProduceFrame::new(target, &load.batch, load.acks).bytes;
         Ok(Self {
-            stream: connect(load.port)?,
+            stream: LoadStream::open(load.port, load.tls.as_ref())?,
             frames: frame.repeat(load.depth),
             frame: frame.len(),
             depth: load.depth as u64,
@@ -127,7 +134,7 @@ impl ResponseReader {
         }
     }
 
-    pub(super) fn receive(&mut self, stream: &mut TcpStream) -> io::Result<()> {
+    pub(super) fn receive(&mut self, stream: &mut impl Read) -> io::Result<()> {
         let read = stream.read(&mut self.bytes[self.filled..])?;
         if read == 0 {
             return Err(invalid("the broker closed the connection"));

@@ -175,6 +175,7 @@ impl ColdReadTest {
             if reader == Reader::Consumer {
                 let fetches = FetchLoad {
                     port: broker.port(),
+                    tls: None,
                     targets: vec![self.cold],
                     batch: self.batch.clone(),
                     fetch_bytes: 4 << 20,

@@ -41,6 +41,7 @@ fn measure_system_calls(contestant: &mut Contestant) -> io::Result<Measurement> 
     let pipelined = calls_per_request(contestant, REQUESTS, || produce::run(&load).map(|_| ()))?;
     let fetches = FetchLoad {
         port: contestant.port,
+        tls: None,
         targets: load.targets,
         batch,
         fetch_bytes: 1 << 20,

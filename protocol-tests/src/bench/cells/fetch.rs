@@ -1,6 +1,9 @@
 //! Measures the broker's CPU time for each byte fetched from the page cache.
 
 use std::io;
+use std::sync::Arc;
+
+use rustls::ClientConfig;
 
 use super::produce::{THROUGHPUT, cpu_per_gb};
 use super::{Cell, Goal, Measurement, measure_cpu_time, throughput};
@@ -12,7 +15,7 @@ pub(super) const LARGE: Cell = Cell {
     name: "fetch-1m",
     title: "Fetch, responses of 1 MiB, one consumer",
     figures: &[cpu_per_gb(Goal::ratios(1.15, 0.65)), THROUGHPUT],
-    run: |contestant| measure_fetch(contestant, NEAR, 1 << 20, 4_000_000_000),
+    run: |contestant| measure_large(contestant, None),
     ..Cell::COMMON
 };
 
@@ -53,15 +56,34 @@ const FAR: TopicContents = TopicContents {
     batches: 64 << 10,
 };
 
+/// Measures responses of 1 MiB, with or without TLS.
+pub(super) fn measure_large(
+    contestant: &mut Contestant,
+    tls: Option<Arc<ClientConfig>>,
+) -> io::Result<Measurement> {
+    measure_fetch_with(contestant, tls, NEAR, 1 << 20, 4_000_000_000)
+}
+
 fn measure_fetch(
     contestant: &mut Contestant,
     contents: TopicContents,
     fetch_bytes: i32,
     bytes: u64,
 ) -> io::Result<Measurement> {
+    measure_fetch_with(contestant, None, contents, fetch_bytes, bytes)
+}
+
+fn measure_fetch_with(
+    contestant: &mut Contestant,
+    tls: Option<Arc<ClientConfig>>,
+    contents: TopicContents,
+    fetch_bytes: i32,
+    bytes: u64,
+) -> io::Result<Measurement> {
     let batch = Batch::new(contents.batch_bytes, contents.records);
     let load = FetchLoad {
-        port: contestant.port,
+        port: contestant.port_for(tls.as_ref()),
+        tls,
         targets: vec![contestant.filled_topic(&batch, contents.batches)?],
         batch,
         fetch_bytes,

@@ -54,6 +54,7 @@ fn measure_first_start(contestant: &mut Contestant) -> io::Result<Measurement> {
     let (_, targets) = contestant.new_topic(1)?;
     consume::run(&FetchLoad {
         port: contestant.port,
+        tls: None,
         targets,
         batch: Batch::new(200, 1),
         fetch_bytes: 1 << 20,

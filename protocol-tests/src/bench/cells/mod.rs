@@ -3,12 +3,15 @@
 
 mod calls;
 mod clients;
+mod cluster;
 mod fetch;
 mod footprint;
 mod groups;
 mod latency;
 mod life;
 mod produce;
+mod tls;
+mod transactions;
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -43,6 +46,8 @@ pub struct Cell {
     pub is_unaffected_by_noise: bool,
     /// Whether other processes do part of the work, so that their CPU time is no noise.
     pub uses_other_processes: bool,
+    /// Whether the contestants need a listener with TLS, which an earlier build may not support.
+    pub uses_tls: bool,
     /// The contestants that cannot run this cell.
     pub excluded: &'static [ContestantKind],
     pub run: fn(&mut Contestant) -> io::Result<Measurement>,
@@ -59,6 +64,7 @@ impl Cell {
         daily_rounds: 4,
         is_unaffected_by_noise: false,
         uses_other_processes: false,
+        uses_tls: false,
         excluded: &[],
         run: |_| unreachable!("each cell has a function"),
     };
@@ -178,6 +184,9 @@ pub const ALL: &[Cell] = &[
     latency::CALM,
     latency::TAIL,
     groups::COMMITS,
+    transactions::SMALL,
+    transactions::LARGE,
+    transactions::FETCH,
     calls::CALLS,
     footprint::MEMORY,
     footprint::IDLE,
@@ -185,6 +194,11 @@ pub const ALL: &[Cell] = &[
     life::CRASH,
     clients::LIBRDKAFKA,
     clients::JAVA,
+    tls::FETCH,
+    tls::PRODUCE,
+    tls::HANDSHAKES,
+    tls::MEMORY,
+    cluster::CLUSTER,
 ];
 
 pub fn cell_by_name(name: &str) -> Option<&'static Cell> {

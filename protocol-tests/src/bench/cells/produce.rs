@@ -1,6 +1,9 @@
 //! Measures the broker's CPU time for each produced byte and each Produce request.
 
 use std::io;
+use std::sync::Arc;
+
+use rustls::ClientConfig;
 
 use super::{Cell, Figure, Goal, Measurement, measure_cpu_time, throughput};
 use crate::bench::contestant::Contestant;
@@ -12,7 +15,7 @@ pub(super) const LARGE: Cell = Cell {
     name: "produce-256k",
     title: "Produce, requests of 256 KiB, 4 in flight",
     figures: &[cpu_per_gb(Goal::ratios(1.3, 0.55)), THROUGHPUT],
-    run: |contestant| measure_produce(contestant, RequestSize::Large),
+    run: |contestant| measure_produce(contestant, RequestSize::Large, None),
     ..Cell::COMMON
 };
 
@@ -20,7 +23,7 @@ pub(super) const MIDDLE: Cell = Cell {
     name: "produce-16k",
     title: "Produce, requests of 16 KiB, 5 in flight",
     figures: &[cpu_per_gb(Goal::ratios(1.3, 0.3)), THROUGHPUT],
-    run: |contestant| measure_produce(contestant, RequestSize::Middle),
+    run: |contestant| measure_middle(contestant, None),
     ..Cell::COMMON
 };
 
@@ -33,7 +36,7 @@ pub(super) const SMALL: Cell = Cell {
         "µs per request",
         Goal::ratios(1.3, 0.15),
     )],
-    run: |contestant| measure_produce(contestant, RequestSize::Small),
+    run: |contestant| measure_produce(contestant, RequestSize::Small, None),
     ..Cell::COMMON
 };
 
@@ -62,9 +65,22 @@ impl RequestSize {
     }
 }
 
-fn measure_produce(contestant: &mut Contestant, size: RequestSize) -> io::Result<Measurement> {
+/// Measures requests of 16 KiB, with or without TLS.
+pub(super) fn measure_middle(
+    contestant: &mut Contestant,
+    tls: Option<Arc<ClientConfig>>,
+) -> io::Result<Measurement> {
+    measure_produce(contestant, RequestSize::Middle, tls)
+}
+
+fn measure_produce(
+    contestant: &mut Contestant,
+    size: RequestSize,
+    tls: Option<Arc<ClientConfig>>,
+) -> io::Result<Measurement> {
     let (topic, targets) = contestant.new_topic(1)?;
-    let load = size.load(contestant.port, targets);
+    let mut load = size.load(contestant.port_for(tls.as_ref()), targets);
+    load.tls = tls;
     let (cpu, done) = measure_cpu_time(contestant, || produce::run(&load))?;
     contestant.delete_topic(&topic)?;
     Ok(throughput(cpu, &done))

@@ -189,6 +189,7 @@ mod tests {
         assert_eq!(produce::run(&load).unwrap().bytes, 2 * 50 * 40_000);
         let fetches = FetchLoad {
             port,
+            tls: None,
             targets: load.targets.clone(),
             batch: load.batch,
             fetch_bytes: 200_000,

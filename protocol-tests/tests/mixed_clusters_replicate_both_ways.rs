@@ -1,0 +1,103 @@
+//! A Barnabas broker and an Apache Kafka broker in one cluster, under a controller of either kind.
+//! Each broker leads, follows, truncates, fails and returns.
+
+use protocol_tests::BrokerKind::{self, ApacheKafka, Barnabas};
+use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::replicas::UNCLEAN;
+use protocol_tests::skip_unless_barnabas;
+use protocol_tests::topics::delete_records;
+
+const OFFSETS: &str = "__consumer_offsets";
+
+#[test]
+fn under_a_barnabas_controller() {
+    skip_unless_barnabas!();
+    replicate_both_ways(Barnabas);
+}
+
+#[test]
+fn under_an_apache_kafka_controller() {
+    skip_unless_barnabas!();
+    replicate_both_ways(ApacheKafka);
+}
+
+fn replicate_both_ways(controller: BrokerKind) {
+    let nodes = [
+        (Barnabas, Roles::Broker),
+        (ApacheKafka, Roles::Broker),
+        (controller, Roles::Controller),
+    ];
+    let options = [
+        ("broker.session.timeout.ms", "3000"),
+        ("broker.heartbeat.interval.ms", "500"),
+        ("replica.fetch.backoff.ms", "100"),
+        ("replica.fetch.wait.max.ms", "100"),
+        ("offsets.topic.num.partitions", "1"),
+        ("offsets.topic.replication.factor", "2"),
+    ];
+    let mut cluster = Cluster::start(&nodes, &options);
+    for replicas in [[1, 2], [2, 1]] {
+        kill_and_restart_the_leader(&mut cluster, replicas);
+        truncate_the_former_leader(&mut cluster, replicas);
+    }
+    cluster.create_topic_on("last", &[&[1, 2]], &[]);
+    cluster.stop(1);
+    cluster.write("last", &["a"]);
+    cluster.restart(1);
+    cluster.wait_until_in_sync("last");
+    cluster.stop(2);
+    cluster.write("last", &["b"]);
+    let replica = cluster.wait_for("a response", || cluster.replica(1, "last"));
+    assert_eq!(replica.values(), ["a", "b"]);
+}
+
+/// The leader also coordinates a group, and returns with a log that ends below the new log start.
+fn kill_and_restart_the_leader(cluster: &mut Cluster, replicas @ [leader, _]: [i32; 2]) {
+    let topic = &format!("killed-{leader}");
+    cluster.create_topic_on(topic, &[&[leader]], &[]);
+    cluster.write(topic, &["a"]);
+    cluster.move_partition(topic, &replicas);
+    cluster.coordinator("g");
+    cluster.move_partition(OFFSETS, &replicas);
+    cluster.commit("g", topic, 1);
+    // A new coordinator of Apache Kafka returns older offsets until its high watermark is current.
+    cluster.equal_replicas(OFFSETS);
+    assert_eq!(cluster.equal_replicas(topic).values(), ["a"]);
+
+    cluster.kill(leader);
+    cluster.write(topic, &["b", "c"]);
+    assert_eq!(cluster.committed("g", topic), 1);
+    delete_all_but_the_last_record(cluster, topic);
+    cluster.restart(leader);
+    assert_eq!(cluster.equal_replicas(topic).values(), ["c"]);
+
+    cluster.move_partition(topic, &replicas);
+    cluster.write(topic, &["d"]);
+    delete_all_but_the_last_record(cluster, topic);
+    assert_eq!(cluster.equal_replicas(topic).values(), ["d"]);
+}
+
+fn delete_all_but_the_last_record(cluster: &Cluster, topic: &str) {
+    cluster.wait_until("records are deleted", || {
+        let leader = cluster.leader(topic, 0);
+        cluster.replica(leader, topic).is_some_and(|replica| {
+            let last = replica.high_watermark - 1;
+            delete_records(&mut cluster.connect(leader), topic, last) == (0, last)
+        })
+    });
+}
+
+fn truncate_the_former_leader(cluster: &mut Cluster, replicas @ [leader, follower]: [i32; 2]) {
+    let topic = &format!("truncated-{leader}");
+    cluster.create_topic_on(topic, &[&replicas], UNCLEAN);
+    cluster.write(topic, &["common"]);
+    cluster.equal_replicas(topic);
+    cluster.freeze(follower);
+    cluster.wait_for_isr(topic, &[leader]);
+    cluster.write(topic, &["lost"]);
+    cluster.freeze(leader);
+    cluster.resume(follower);
+    cluster.write(topic, &["kept"]);
+    cluster.resume(leader);
+    assert_eq!(cluster.equal_replicas(topic).values(), ["common", "kept"]);
+}

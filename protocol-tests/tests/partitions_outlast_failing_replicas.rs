@@ -1,0 +1,287 @@
+//! Leaders and followers that freeze, lag, stop or lose their disk.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use kafka_protocol::messages::describe_topic_partitions_request::TopicRequest;
+use kafka_protocol::messages::{DescribeTopicPartitionsRequest, ProduceResponse};
+use protocol_tests::broker::free_port;
+use protocol_tests::cluster::{Cluster, QUICK_FAILOVER};
+use protocol_tests::log_dirs::{SmallFileSystem, checkpoint_offset, move_replica, utf8};
+use protocol_tests::replicas::PATIENT;
+use protocol_tests::skip_unless_barnabas;
+use protocol_tests::slow_disk::HeldSyncs;
+use protocol_tests::wire::{frame, list_offsets, produce, topic_name};
+
+const LEADER_NOT_AVAILABLE: i16 = 5;
+const NOT_LEADER_OR_FOLLOWER: i16 = 6;
+const NOT_ENOUGH_REPLICAS: i16 = 19;
+const OFFSET_NOT_AVAILABLE: i16 = 78;
+const TWO_IN_SYNC: &[(&str, &str)] = &[("min.insync.replicas", "2")];
+
+/// A Produce request of version 10 with acks=all that does not time out.
+fn patient_produce(value: &[u8]) -> Vec<u8> {
+    frame(10, 1, &produce("t", -1, &[value]).with_timeout_ms(600_000))
+}
+
+#[test]
+fn a_frozen_leader_acknowledges_nothing_after_it_was_replaced() {
+    let mut cluster = Cluster::start_three_brokers(QUICK_FAILOVER);
+    cluster.create_topic_on("t", &[&[1, 2, 3]], &[]);
+    cluster.write("t", &["before"]);
+    let old = cluster.leader("t", 0);
+    let mut client = cluster.connect(old);
+    cluster.freeze(old);
+    cluster.write("t", &["meanwhile"]);
+
+    // Without the controller, the old leader cannot learn of its successor before it appends.
+    cluster.freeze(4);
+    client.send(&patient_produce(b"lost")).unwrap();
+    cluster.resume(old);
+    cluster.wait_until("the old leader appends", || {
+        cluster
+            .replica(old, "t")
+            .is_some_and(|it| it.log_end_offset >= 2)
+    });
+    cluster.resume(4);
+    let (_, response): (_, ProduceResponse) = client.receive_response(10);
+    let row = &response.responses[0].partition_responses[0];
+    assert_eq!(row.error_code, NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(
+        cluster.equal_replicas("t").values(),
+        ["before", "meanwhile"]
+    );
+}
+
+#[test]
+fn a_new_leader_is_named_to_waiting_producers_and_withholds_its_end_offset() {
+    let mut cluster = Cluster::start_three_brokers(PATIENT);
+    cluster.create_topic_on("t", &[&[1, 2, 3]], &[]);
+    cluster.freeze(3);
+    let mut client = cluster.connect(1);
+    client.send(&patient_produce(b"a")).unwrap();
+    cluster.wait_until("broker 2 has the uncommitted record", || {
+        cluster
+            .replica(2, "t")
+            .is_some_and(|it| it.log_end_offset == 1 && it.values().is_empty())
+    });
+    cluster.move_partition("t", &[2, 1, 3]);
+    let (_, response): (_, ProduceResponse) = client.receive_response(10);
+    let row = &response.responses[0].partition_responses[0];
+    assert_eq!(row.error_code, NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(row.current_leader.leader_id.0, 2);
+
+    let error = |version, timestamp| {
+        let response = cluster
+            .connect(2)
+            .call(version, &list_offsets("t", 0, timestamp));
+        response.topics[0].partitions[0].error_code
+    };
+    cluster.wait_until("broker 2 leads", || error(7, -2) == 0);
+    assert_eq!([error(7, -1), error(7, 0)], [OFFSET_NOT_AVAILABLE; 2]);
+    assert_eq!(error(4, -1), LEADER_NOT_AVAILABLE);
+    cluster.resume(3);
+    assert_eq!(cluster.equal_replicas("t").high_watermark, 1);
+}
+
+#[test]
+fn a_new_partition_does_not_wait_for_a_held_fetch() {
+    // A fetcher of Apache Kafka waits for its response.
+    skip_unless_barnabas!();
+    let long_polls = [
+        ("replica.fetch.wait.max.ms", "500000"),
+        ("replica.socket.timeout.ms", "600000"),
+        ("replica.fetch.backoff.ms", "600000"),
+    ];
+    let cluster = Cluster::start_three_brokers(&[PATIENT, &long_polls].concat());
+    for topic in ["a", "b", "c"] {
+        cluster.create_topic_on(topic, &[&[1, 2, 3]], &[]);
+        cluster.write(topic, &["first"]);
+    }
+    for topic in ["a", "b", "c"] {
+        cluster.move_partition(topic, &[2, 1, 3]);
+        cluster.write(topic, &["second"]);
+    }
+}
+
+/// Makes a node serve metrics, and returns their port.
+fn enable_metrics(cluster: &mut Cluster, id: i32) -> u16 {
+    let (node, port) = (cluster.node_mut(id), free_port());
+    node.add_argument(&format!("--metrics=127.0.0.1:{port}"));
+    port
+}
+
+fn metric(port: u16, name: &str) -> u64 {
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    stream.write_all(b"GET /metrics HTTP/1.1\r\n\r\n").unwrap();
+    let mut text = String::new();
+    stream.read_to_string(&mut text).unwrap();
+    let mut samples = text.lines().filter(|line| line.starts_with("kafka_"));
+    let value = samples.find_map(|line| Some(line.split_once(&format!("_{name} "))?.1));
+    value.expect("the metric exists").parse().unwrap()
+}
+
+#[test]
+fn a_follower_with_a_slow_disk_leaves_the_isr_and_returns() {
+    // Apache Kafka has its metrics in JMX.
+    skip_unless_barnabas!();
+    let mut cluster =
+        Cluster::prepare_three_brokers(&[PATIENT[0], ("replica.lag.time.max.ms", "1500")]);
+    let port = enable_metrics(&mut cluster, 1);
+    cluster.start_all();
+    cluster.create_topic_on(
+        "t",
+        &[&[1, 2, 3]],
+        &[TWO_IN_SYNC[0], ("flush.messages", "1")],
+    );
+    let segment = cluster
+        .node(3)
+        .log_dir()
+        .join("t-0/00000000000000000000.log");
+    let syncs = HeldSyncs::start(cluster.node(3), &[segment]);
+    cluster.write("t", &["a"]);
+    cluster.wait_for_isr("t", &[1, 2]);
+    cluster.write("t", &["b"]);
+    for name in [
+        "leadercount",
+        "underreplicatedpartitions",
+        "atminisrpartitioncount",
+        "isrshrinks_total",
+    ] {
+        cluster.wait_until(name, || metric(port, name) > 0);
+    }
+    syncs.release();
+    assert_eq!(cluster.equal_replicas("t").values(), ["a", "b"]);
+    assert_eq!(metric(port, "underreplicatedpartitions"), 0);
+    cluster.wait_until("an expansion", || metric(port, "isrexpands_total") > 0);
+}
+
+#[test]
+fn a_controller_counts_fenced_brokers_and_offline_partitions() {
+    skip_unless_barnabas!();
+    let mut cluster = Cluster::prepare_three_brokers(&[]);
+    let port = enable_metrics(&mut cluster, 4);
+    cluster.start_all();
+    cluster.create_topic_on("t", &[&[1], &[1], &[2]], &[]);
+    let counts = || {
+        [
+            "activecontrollercount",
+            "fencedbrokercount",
+            "offlinepartitionscount",
+        ]
+        .map(|name| metric(port, name))
+    };
+    assert_eq!(counts(), [1, 0, 0]);
+    cluster.stop(1);
+    cluster.wait_until("broker 1 is missed", || counts() == [1, 1, 2]);
+}
+
+/// Also B038 in the project's list of reported bugs.
+#[test]
+fn below_the_minimum_isr_nothing_is_committed_and_the_last_follower_stays_eligible() {
+    let mut cluster = Cluster::start_three_brokers(&[]);
+    cluster.create_topic_on("t", &[&[1, 2, 3]], TWO_IN_SYNC);
+    cluster.stop(3);
+    cluster.write("t", &["committed"]);
+    cluster.stop(2);
+    cluster.wait_for_isr("t", &[1]);
+    let mut leader = cluster.connect(1);
+    assert_eq!(leader.try_produce("t", b"refused"), NOT_ENOUGH_REPLICAS);
+    assert_eq!(leader.produce("t", 1, &[b"invisible"]), 1);
+    assert_eq!(leader.end_offset("t", 0), 1);
+    let topic = TopicRequest::default().with_name(topic_name("t"));
+    let response = leader.call(
+        0,
+        &DescribeTopicPartitionsRequest::default().with_topics(vec![topic]),
+    );
+    let eligible = &response.topics[0].partitions[0].eligible_leader_replicas;
+    assert_eq!(*eligible, Some(vec![2.into()]));
+
+    cluster.stop(1);
+    assert_eq!(
+        checkpoint_offset(cluster.node(1), "replication-offset-checkpoint", "t"),
+        1
+    );
+    cluster.restart(3);
+    cluster.wait_for_partitions("t", |states| states[0].leader == -1);
+    cluster.restart(2);
+    assert_eq!(cluster.leader("t", 0), 2);
+    cluster.write("t", &["later"]);
+    cluster.restart(1);
+    assert_eq!(cluster.equal_replicas("t").values(), ["committed", "later"]);
+}
+
+#[test]
+fn replicas_on_a_full_disk_leave_the_isr_at_once_and_return() {
+    // Apache Kafka takes the directory offline and stops.
+    skip_unless_barnabas!();
+    let mut cluster = Cluster::prepare_three_brokers(PATIENT);
+    let metadata = cluster.node(1).directory().join("metadata");
+    cluster
+        .node_mut(1)
+        .set_option("metadata.log.dir", utf8(&metadata));
+    let disk = SmallFileSystem::mount(&cluster.node(1).log_dir(), "16m");
+    cluster.start_all();
+    let topics = [("led", [1, 2, 3]), ("followed", [2, 1, 3])];
+    for (topic, replicas) in topics {
+        cluster.create_topic_on(topic, &[&replicas], TWO_IN_SYNC);
+        cluster.write(topic, &["small"]);
+    }
+    disk.fill();
+    let large = "x".repeat(100_000);
+    for (topic, _) in topics {
+        cluster.write(topic, &[&large]);
+        cluster.wait_for_isr(topic, &[2, 3]);
+    }
+    disk.free();
+    for (topic, _) in topics {
+        cluster.move_partition(topic, &[1, 2, 3]);
+        cluster.write(topic, &["again"]);
+        assert!(cluster.equal_replicas(topic).values() == ["small", &large, "again"]);
+    }
+}
+
+#[test]
+fn a_broker_with_a_new_disk_fetches_everything_again() {
+    let mut cluster = Cluster::start_three_brokers(&[]);
+    cluster.create_topic_on("t", &[&[1, 2, 3]], TWO_IN_SYNC);
+    cluster.write("t", &["a"]);
+    cluster.kill(1);
+    fs::remove_dir_all(cluster.node(1).log_dir()).unwrap();
+    cluster.restart(1);
+    cluster.move_partition("t", &[1, 2, 3]);
+    cluster.write("t", &["b"]);
+    assert_eq!(cluster.equal_replicas("t").values(), ["a", "b"]);
+}
+
+#[test]
+fn a_follower_whose_directory_fails_delays_no_commit() {
+    // Apache Kafka would refuse the restarted broker until its long session has ended.
+    skip_unless_barnabas!();
+    let mut cluster = Cluster::prepare_three_brokers(PATIENT);
+    let node = cluster.node_mut(1);
+    let dirs = [node.log_dir(), node.directory().join("other")];
+    node.set_option(
+        "log.dirs",
+        &format!("{},{}", utf8(&dirs[0]), utf8(&dirs[1])),
+    );
+    cluster.start_all();
+    cluster.create_topic_on("t", &[&[2, 1, 3]], TWO_IN_SYNC);
+    cluster.write("t", &["a"]);
+    assert_eq!(
+        move_replica(&mut cluster.connect(1), "t", utf8(&dirs[1])),
+        0
+    );
+    cluster.wait_until("the replica has moved", || !dirs[0].join("t-0").exists());
+    let away = dirs[1].with_extension("away");
+    fs::rename(&dirs[1], &away).unwrap();
+    // The first batch of a new epoch needs a file in the directory.
+    cluster.move_partition("t", &[3, 1, 2]);
+    cluster.write("t", &["b"]);
+    cluster.wait_for_isr("t", &[2, 3]);
+    cluster.stop(1);
+    fs::rename(&away, &dirs[1]).unwrap();
+    cluster.restart(1);
+    assert_eq!(cluster.equal_replicas("t").values(), ["a", "b"]);
+}
