@@ -1,11 +1,14 @@
 //! Reassignments with the stock tools, cleanup on followers, and groups whose coordinator moves.
 
 use std::fs;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
-use kafka_protocol::messages::{DescribeGroupsRequest, JoinGroupRequest, JoinGroupResponse};
+use kafka_protocol::messages::{
+    DescribeGroupsRequest, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse,
+};
 use kafka_protocol::records::Record;
+use nix::sys::signal::Signal;
 use protocol_tests::bench::measure::count_system_calls;
 use protocol_tests::cluster::Cluster;
 use protocol_tests::log_dirs::{compacted_up_to, paths_in, utf8, with_suffix};
@@ -119,6 +122,48 @@ fn committed_offsets_move_with_their_partition() {
     assert_eq!(cluster.committed("g", "t"), 10);
 }
 
+fn join_request() -> JoinGroupRequest {
+    JoinGroupRequest::default()
+        .with_group_id(group_id("g"))
+        .with_session_timeout_ms(600_000)
+        .with_rebalance_timeout_ms(600_000)
+        .with_protocol_type(str_bytes("test"))
+        .with_protocols(vec![
+            JoinGroupRequestProtocol::default().with_name(str_bytes("any")),
+        ])
+}
+
+#[test]
+fn a_stopping_coordinator_redirects_its_members_for_a_heartbeat_interval() {
+    let mut cluster = Cluster::start_three_brokers(&[
+        ONE_OFFSETS_PARTITION,
+        ("group.initial.rebalance.delay.ms", "0"),
+    ]);
+    cluster.coordinator("g");
+    cluster.move_partition(OFFSETS, &[1, 2, 3]);
+    assert_eq!(cluster.committed("g", "t"), -1);
+    let mut member = cluster.connect(1);
+    let joined = member.call(3, &join_request());
+    let heartbeat = HeartbeatRequest::default()
+        .with_group_id(group_id("g"))
+        .with_generation_id(joined.generation_id)
+        .with_member_id(joined.member_id);
+
+    let (began, mut last_code) = (Instant::now(), 0);
+    cluster.node(1).process().signal(Signal::SIGTERM);
+    while let Ok(response) = member.try_call(3, &heartbeat) {
+        last_code = response.error_code;
+        assert!(
+            began.elapsed() < Duration::from_secs(60),
+            "the broker does not stop"
+        );
+        member.is_silent(Duration::from_millis(100));
+    }
+    assert_eq!(last_code, NOT_COORDINATOR);
+    assert!(began.elapsed() > Duration::from_secs(3));
+    assert!(cluster.node_mut(1).wait_for_exit().0.success());
+}
+
 #[test]
 fn a_waiting_join_ends_when_the_coordinator_moves() {
     let cluster = Cluster::start_three_brokers(&[
@@ -128,16 +173,8 @@ fn a_waiting_join_ends_when_the_coordinator_moves() {
     cluster.coordinator("g");
     cluster.move_partition(OFFSETS, &[1, 2, 3]);
     assert_eq!(cluster.committed("g", "t"), -1);
-    let join = JoinGroupRequest::default()
-        .with_group_id(group_id("g"))
-        .with_session_timeout_ms(600_000)
-        .with_rebalance_timeout_ms(600_000)
-        .with_protocol_type(str_bytes("test"))
-        .with_protocols(vec![
-            JoinGroupRequestProtocol::default().with_name(str_bytes("any")),
-        ]);
     let mut member = cluster.connect(1);
-    member.send(&frame(3, 1, &join)).unwrap();
+    member.send(&frame(3, 1, &join_request())).unwrap();
     let describe = DescribeGroupsRequest::default().with_groups(vec![group_id("g")]);
     cluster.wait_until("the member waits", || {
         cluster.connect(1).call(5, &describe).groups[0]

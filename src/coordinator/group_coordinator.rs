@@ -13,7 +13,9 @@ use tracing::error;
 
 use super::group::consumer_requests::StoreResolvedRegexes;
 use super::group::records::{GroupRecord, KEY_STRING_BYTES_MAX};
-use super::group::requests::{DeleteTopicOffsets, EndOffsetTransaction, Event, Heartbeat};
+use super::group::requests::{
+    DeleteTopicOffsets, EndOffsetTransaction, Event, Heartbeat, ListGroups,
+};
 use super::group::subscription::{UnresolvedPatterns, resolve_regexes};
 use super::group::{Effect, GroupMachine, MetadataView, Settings};
 use super::hosted::Hosted;
@@ -121,6 +123,16 @@ impl GroupCoordinator {
         request: &A,
     ) -> Result<Vec<A::Response>, ErrorCode> {
         self.shards.send_to_all(request).await
+    }
+
+    /// Whether a group of this node has members, or is still being loaded.
+    pub(crate) async fn may_have_members(&self) -> bool {
+        let all = ListGroups {
+            states: Vec::new(),
+            types: Vec::new(),
+        };
+        let listed = self.send_to_all(&all).await;
+        !listed.is_ok_and(|groups| groups.iter().flatten().all(|it| it.state == "Empty"))
     }
 
     /// Starts the state machines of all partitions that this node leads at startup.

@@ -27,10 +27,17 @@ use crate::replica::manager::ReplicaManager;
 /// How long a broker keeps responding after its leaderships have moved. The responses name the new
 /// leaders, which clients reach sooner than after a closed connection.
 const REDIRECTION_TIME: Duration = Duration::from_millis(100);
+/// The same for a coordinator of groups, whose members send a heartbeat every 3 s by default. A member
+/// that meets a closed port while it looks for the next coordinator may give up its partitions and
+/// report an error (franz-go does after two attempts).
+const MEMBER_REDIRECTION_TIME: Duration = Duration::from_secs(4);
+/// How long a stopping broker waits for the list of its groups, which waits for their last commits.
+const GROUP_LIST_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// A broker that serves clients.
 pub(super) struct Broker {
     pub(super) replicas: Arc<ReplicaManager>,
+    groups: Arc<GroupCoordinator>,
     epoch: i64,
     lifecycle: Lifecycle,
     listener_tasks: Tasks,
@@ -102,7 +109,7 @@ impl Broker {
             broker_epoch: epoch,
             controller: route.channel(),
             replicas: replicas.clone(),
-            groups,
+            groups: groups.clone(),
             transactions,
             producer_ids: Default::default(),
             reachability: Default::default(),
@@ -117,6 +124,7 @@ impl Broker {
         );
         Ok(Self {
             replicas,
+            groups,
             epoch,
             lifecycle,
             listener_tasks,
@@ -136,13 +144,27 @@ impl Broker {
             self.listener_tasks.stop_and_wait().await;
         }
         if node.options.startup_config().controlled_shutdown_enable {
-            node.tasks.until_stopped(self.lifecycle.shut_down()).await;
+            match is_alone {
+                true => node
+                    .tasks
+                    .until_stopped(self.lifecycle.shut_down())
+                    .await
+                    .map(drop),
+                false => node.tasks.until_stopped(self.hand_over()).await,
+            };
         }
-        if !is_alone {
-            node.tasks
-                .until_stopped(clock::sleep(REDIRECTION_TIME))
-                .await;
-            self.listener_tasks.stop_and_wait().await;
+        self.listener_tasks.stop_and_wait().await;
+    }
+
+    /// Performs a controlled shutdown, and gives clients the time to find the new leaders.
+    async fn hand_over(&mut self) {
+        let has_members = tokio::time::timeout(GROUP_LIST_TIMEOUT, self.groups.may_have_members());
+        let redirection_time = match has_members.await {
+            Ok(false) => REDIRECTION_TIME,
+            Ok(true) | Err(_) => MEMBER_REDIRECTION_TIME,
+        };
+        if self.lifecycle.shut_down().await {
+            clock::sleep(redirection_time).await;
         }
     }
 

@@ -103,7 +103,8 @@ impl Lifecycle {
     }
 
     /// Performs a controlled shutdown: the controller first moves leaderships to other brokers.
-    pub(super) async fn shut_down(&mut self) {
+    /// Returns whether the controller has confirmed that.
+    pub(super) async fn shut_down(&mut self) -> bool {
         self.responses.mark_unchanged();
         self.wanted.send_replace(WantedState::ShutDown);
         let deadline = clock::now() + CONTROLLED_SHUTDOWN_TIMEOUT;
@@ -119,11 +120,12 @@ impl Lifecycle {
                 warn!(
                     "no controller confirms the controlled shutdown, the broker stops without it"
                 );
-                return;
+                return false;
             }
         }
         let applied = self.metadata.wait_for(|it| is_fenced(it, self.node_id));
         let _ = tokio::time::timeout(LAST_METADATA_TIMEOUT, applied).await;
+        true
     }
 }
 
