@@ -60,12 +60,10 @@ impl RequestContext {
         };
         let response = response.ok_or(ErrorCode::RequestTimedOut)?;
         ErrorCode::check(response.error_code).map_err(|code| self.not_forwarded(&code.name()))?;
-        let committed = response
-            .unknown_tagged_fields
-            .get(&tags::COMMITTED_END_OFFSET);
-        if let Some(end) = committed.and_then(|bytes| bytes.first_chunk()) {
+        let committed = tags::read_i64(&response.unknown_tagged_fields, tags::COMMITTED_END_OFFSET);
+        if let Some(end) = committed {
             // A broker that has lost the quorum applies nothing, and must still be able to stop.
-            let applied = wait_until_applied(&self.node.metadata, i64::from_be_bytes(*end));
+            let applied = wait_until_applied(&self.node.metadata, end);
             self.node.shutdown.until_stopped(applied).await;
         }
         Ok(response.response_data.unwrap_or_default())

@@ -59,11 +59,15 @@ pub(super) async fn register_broker(
         is_migrating_zk_broker: request.is_migrating_zk_broker,
         directories: directory_ids(&request.log_dirs),
         previous_broker_epoch: request.previous_broker_epoch,
+        known_broker_epoch: tags::read_i64(
+            &request.unknown_tagged_fields,
+            tags::KNOWN_BROKER_EPOCH,
+        ),
     };
     let epoch = ctx.controller.active.send(registration).await;
-    // The response has no field for the reason.
+    // The response has no field for the reason. The two exceptions are part of a normal start.
     if let Err(refusal) = &epoch
-        && refusal.code != ErrorCode::NotController
+        && ![ErrorCode::NotController, ErrorCode::StaleBrokerEpoch].contains(&refusal.code)
     {
         let (listener, peer) = (&ctx.session.listener, ctx.session.peer);
         warn!(%listener, %peer, broker = %broker_id, %refusal, "the registration of a broker is refused");

@@ -43,6 +43,7 @@ impl ControllerState {
         let same = existing.filter(|broker| broker.incarnation_id == request.incarnation_id);
         let mut records = Vec::new();
         if same.is_none() {
+            self.check_known_epoch(&request)?;
             records = self.remove_restarted_broker(&request);
         }
         let position = i64::try_from(records.len()).expect("records are counted in memory");
@@ -108,6 +109,18 @@ impl ControllerState {
             && ![earlier.incarnation_id, self.settings.incarnation_id]
                 .contains(&request.incarnation_id)
             && !is_in_its_place
+    }
+
+    /// Refuses the delayed request of an ended process, which would replace its running successor. A
+    /// process that still runs reads the newer registration and asks again.
+    fn check_known_epoch(&self, request: &RegisterBroker) -> Result<(), Refusal> {
+        let current = self.image.brokers.registration(request.broker_id);
+        match (current, request.known_broker_epoch) {
+            (Some(current), Some(known)) if known < current.epoch => {
+                Err(ErrorCode::StaleBrokerEpoch.into())
+            }
+            _ => Ok(()),
+        }
     }
 
     fn check_directories(&self, request: &RegisterBroker) -> Result<(), Refusal> {

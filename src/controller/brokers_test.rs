@@ -135,6 +135,19 @@ fn a_broker_id_can_be_reused_after_the_session_of_the_old_broker_expires() {
 }
 
 #[test]
+fn a_delayed_registration_does_not_replace_that_of_a_later_process() {
+    let (mut cluster, [first]) = cluster_with_brokers([1]);
+    let [mut delayed, mut successor] = [(); 2].map(|()| cluster.registration(1, -1));
+    delayed.known_broker_epoch = Some(first.epoch);
+    successor.known_broker_epoch = Some(first.epoch);
+    let epoch = cluster.send(successor.clone()).unwrap();
+    assert_eq!(cluster.send(delayed).unwrap_err().code, StaleBrokerEpoch);
+    // The successor repeats its request if the response is lost.
+    assert_eq!(cluster.send(successor), Ok(epoch));
+    cluster.check_reload();
+}
+
+#[test]
 fn a_broker_without_heartbeats_is_fenced_and_loses_its_leadership() {
     let (mut cluster, [one, two]) = cluster_with_brokers([1, 2]);
     cluster

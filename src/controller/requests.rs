@@ -63,6 +63,8 @@ pub(crate) struct RegisterBroker {
     pub(crate) directories: Vec<DirectoryId>,
     /// The broker epoch before the last clean shutdown, or -1 after an unclean shutdown.
     pub(crate) previous_broker_epoch: i64,
+    /// The newest registration that this one may replace. Brokers of Apache Kafka set no limit.
+    pub(crate) known_broker_epoch: Option<BrokerEpoch>,
 }
 
 /// The periodic heartbeat of a broker, with the state changes that it requests (BrokerHeartbeat).

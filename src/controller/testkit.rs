@@ -179,6 +179,7 @@ impl TestCluster {
             is_migrating_zk_broker: false,
             directories: vec![directory_id(broker)],
             previous_broker_epoch,
+            known_broker_epoch: None,
         }
     }
 

@@ -1,8 +1,16 @@
 //! The tagged fields that nodes of Barnabas add to Kafka's messages. Apache Kafka ignores them, and
 //! its own tags start at 0.
 
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
 /// In an Envelope response: the high watermark of the metadata log after the request, as 64 bits.
 pub(crate) const COMMITTED_END_OFFSET: i32 = 1000;
+
+/// In a BrokerRegistration request: the epoch that the sender's metadata has for its broker id, or -1,
+/// as 64 bits. The controller returns STALE_BROKER_EPOCH if another process has registered since.
+pub(crate) const KNOWN_BROKER_EPOCH: i32 = 1000;
 
 /// In a BrokerHeartbeat request, without content: the broker sends another heartbeat at once if
 /// this connection closes. A missing one then shows that the broker has ended.
@@ -11,3 +19,8 @@ pub(crate) const RECONNECTS_AT_ONCE: i32 = 1000;
 /// In a marker of WriteTxnMarkers, without content: the marker has the epoch of the producer's next
 /// transaction. A copy that arrives late must not end that one.
 pub(crate) const HAS_NEXT_EPOCH: i32 = 1000;
+
+/// Reads a field of 64 bits; `None` if it is missing or too short.
+pub(crate) fn read_i64(fields: &BTreeMap<i32, Bytes>, tag: i32) -> Option<i64> {
+    Some(i64::from_be_bytes(*fields.get(&tag)?.first_chunk()?))
+}

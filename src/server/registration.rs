@@ -20,6 +20,7 @@ use crate::metadata::image::MetadataImage;
 use crate::metadata::record::Endpoint;
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
+use crate::protocol::tags;
 
 /// The time after which a registration without a response is sent again.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -154,16 +155,32 @@ async fn try_registration(
     channel: &ControllerChannel,
     request: &BrokerRegistrationRequest,
 ) -> Result<i64, Failure> {
-    let response = channel.call(request, ATTEMPT_TIMEOUT).await;
-    let response = response.map_err(|error| Failure::Temporary(error.to_string()))?;
-    ErrorCode::check(response.error_code).map_err(|code| explain(node, code))?;
-    let epoch = response.broker_epoch;
     let registered = |image: &MetadataImage| image.brokers.registration(node.id).map(|it| it.epoch);
     let mut images = node.quorum.image();
+    let response = loop {
+        let known = registered(&images.borrow().image);
+        let field = known.unwrap_or(-1).to_be_bytes().to_vec().into();
+        let request = request
+            .clone()
+            .with_unknown_tagged_field(tags::KNOWN_BROKER_EPOCH, field);
+        let response = channel.call(&request, ATTEMPT_TIMEOUT).await;
+        let response = response.map_err(|error| Failure::Temporary(error.to_string()))?;
+        let changed = images.wait_for(|it| registered(&it.image) != known);
+        if response.error_code != ErrorCode::StaleBrokerEpoch.code()
+            || !matches!(
+                tokio::time::timeout(ATTEMPT_TIMEOUT, changed).await,
+                Ok(Ok(_))
+            )
+        {
+            break response;
+        }
+    };
+    ErrorCode::check(response.error_code).map_err(|code| explain(node, code))?;
+    let epoch = response.broker_epoch;
     let known = images
         .wait_for(|it| registered(&it.image) >= Some(epoch))
         .await;
-    // A delayed request of the previous process may have replaced the registration.
+    // Another process may replace the registration before its first heartbeat.
     match known.is_ok_and(|it| registered(&it.image) == Some(epoch)) {
         true => Ok(epoch),
         false => Err(explain(node, ErrorCode::DuplicateBrokerRegistration)),
@@ -181,6 +198,9 @@ fn explain(node: &NodeParts, code: ErrorCode) -> Failure {
         ErrorCode::DuplicateBrokerRegistration => Failure::Temporary(format!(
             "another broker with node.id={} is running, or its session has not expired ({name})",
             node.id
+        )),
+        ErrorCode::StaleBrokerEpoch => Failure::Temporary(format!(
+            "it has not read the metadata up to its previous registration ({name})"
         )),
         ErrorCode::InconsistentClusterId => Failure::Final(format!(
             "the cluster id {} is not that of the controllers ({name})",
