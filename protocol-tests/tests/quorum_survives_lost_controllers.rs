@@ -135,21 +135,18 @@ fn a_node_with_an_empty_disk_copies_metadata_and_records() {
         b"kept\n",
     );
     for id in [3, 2, 1] {
-        let was_follower = cluster.active_controller() != id;
         cluster.kill(id);
         fs::remove_dir_all(cluster.node(id).log_dir()).unwrap();
         cluster.restart(id);
-        // A former leader may vote before it gets records, and then does not log the warning.
-        if was_follower {
-            let warning = "the metadata log is empty, but the cluster is not new";
-            wait_for_log(cluster.node(id), warning);
-        }
+        let warning = "the metadata log is empty, but the cluster is not new";
+        wait_for_log(cluster.node(id), warning);
         wait_until_voters_agree(&cluster);
         cluster.wait_until_in_sync("t");
     }
     assert_eq!(kcat(cluster.node(1), &["-C", "-t", "t", "-e"]), b"kept\n");
 }
 
+/// This covers the report B207.
 #[test]
 fn four_voters_elect_a_leader_after_half_of_them_were_frozen() {
     let mut cluster = Cluster::start(&[BOTH; 4], &[]);

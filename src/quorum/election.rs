@@ -117,6 +117,11 @@ impl Elections {
         epoch_of(self.raft.server_metrics().borrow().vote.leader_id.term)
     }
 
+    /// Whether this voter started with an empty disk, and no leader has sent it anything since.
+    pub(super) fn awaits_first_records(&self) -> bool {
+        self.is_catching_up.load(Ordering::Relaxed) && self.contact.borrow().is_none()
+    }
+
     /// Records a request of the current leader.
     pub(super) fn leader_seen(&self, leader: NodeId, connection: watch::Receiver<()>) {
         let valid_until = clock::now() + self.shared.settings.timeouts.fetch;

@@ -139,7 +139,7 @@ impl VoterRequests<'_> {
             .map(|entry| entry.id)
             .or(append.prev_log_id);
         let has_all_committed = append.leader_commit.is_some() && last >= append.leader_commit;
-        if self.elections.epoch() == 0 && request.committed.end_offset > 0 {
+        if self.elections.awaits_first_records() && request.committed.end_offset > 0 {
             warn!(
                 dir = %self.shared.dir.display(),
                 "the metadata log is empty, but the cluster is not new; this controller copies the log from the leader"
