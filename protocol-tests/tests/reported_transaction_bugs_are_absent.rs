@@ -310,6 +310,9 @@ fn the_next_coordinator_completes_a_prepared_transaction() {
     producer.commit(&mut coordinator);
     cluster.kill(2);
     wait_for_state(&mut next, &id, "PrepareCommit");
+    cluster.wait_until("only the partition without a marker is described", || {
+        describe_transaction(&mut next, &id).topics[0].partitions == [1]
+    });
     assert_eq!(
         next.call(4, &init_request(&id, 60_000)).error_code,
         CONCURRENT_TRANSACTIONS,

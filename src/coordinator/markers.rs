@@ -20,7 +20,7 @@ use super::journal::{marker_batch, producer_error};
 use super::leaders::LeaderConnections;
 use super::txn::TxnMachine;
 use super::txn::records::by_topic;
-use super::txn::requests::{Marker, MarkersWritten, WriteMarkers};
+use super::txn::requests::{Marker, MarkersMissing, MarkersWritten, WriteMarkers};
 use crate::base::{NodeId, TopicPartition};
 use crate::machine::handle::{SendError, WeakHandle};
 use crate::machine::request::Request;
@@ -62,6 +62,7 @@ impl MarkerWriter {
         } = work;
         let mut delay = RETRY_DELAY_MIN;
         for attempt in 1_u64.. {
+            let missing_before = partitions.len();
             partitions = self.write_all(marker, partitions).await;
             let Some(machine) = machine.upgrade().filter(|it| !it.is_stopped()) else {
                 return;
@@ -71,6 +72,10 @@ impl MarkerWriter {
                 if !matches!(machine.send(written).await, Err(SendError::Refused(_))) {
                     return;
                 }
+            } else if partitions.len() < missing_before {
+                let missing = MarkersMissing(transactional_id.clone(), partitions.clone());
+                // Only DescribeTransactions depends on this event.
+                let _ = machine.send(missing.into_event()).await;
             } else if attempt == ATTEMPTS_BEFORE_WARNING {
                 warn!(%transactional_id, partition = %partitions[0], "a transaction cannot end until a partition accepts its marker");
             }

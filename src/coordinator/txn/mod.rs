@@ -18,13 +18,14 @@ use std::time::{Duration, Instant};
 
 use tracing::info;
 
-use self::records::{Transaction, TxnRecord, TxnState};
+use self::records::{Transaction, TxnRecord, TxnState, by_topic};
 use self::requests::{
     AddPartitions, Answer, AwaitCompletion, DescribeTransaction, EndTransaction, Event,
-    InitProducer, ListedTransaction, Marker, MarkersWritten, NotBumped, ProducerEpoch,
-    WriteMarkers,
+    InitProducer, ListedTransaction, Marker, MarkersMissing, MarkersWritten, NotBumped,
+    ProducerEpoch, WriteMarkers,
 };
 use self::transitions::{EPOCH_BUMP_VERSION, TxnMetadata};
+use crate::base::TopicPartition;
 use crate::base::timers::Timers;
 use crate::coordinator::entry::JournalEntry;
 use crate::machine::{Machine, Now, Outcome, RequestId};
@@ -48,6 +49,8 @@ pub(crate) struct TxnMachine {
     ids: BTreeMap<Arc<str>, TxnMetadata>,
     /// The requests that wait until a transaction is complete.
     waiting: BTreeMap<Arc<str>, Vec<RequestId>>,
+    /// The partitions that delay a prepared transaction, once its others have their marker.
+    unmarked: BTreeMap<Arc<str>, Vec<TopicPartition>>,
     timers: Timers<Deadline>,
     /// The markers of the transactions that an earlier coordinator has prepared.
     inherited: Vec<WriteMarkers>,
@@ -74,6 +77,7 @@ impl TxnMachine {
             coordinator_epoch,
             ids: BTreeMap::new(),
             waiting: BTreeMap::new(),
+            unmarked: BTreeMap::new(),
             timers: Timers::default(),
             inherited: Vec::new(),
         }
@@ -147,6 +151,7 @@ impl TxnMachine {
         if let Some(next) = self.ids.get(id).and_then(TxnMetadata::completed) {
             self.write(step, id, next);
         }
+        self.unmarked.remove(id);
         self.end_waiting(step, id);
     }
 
@@ -172,6 +177,14 @@ impl TxnMachine {
                 .map(|to| (to, Answer::AwaitCompletion(())));
             step.outcome.immediate_responses.extend(responses);
         }
+    }
+
+    fn describe(&self, id: &str) -> Option<Transaction> {
+        let mut transaction = self.ids.get(id)?.stored.clone();
+        if let Some(partitions) = self.unmarked.get(id) {
+            transaction.topics = Some(by_topic(partitions).collect());
+        }
+        Some(transaction)
     }
 
     fn list(&self) -> Vec<ListedTransaction> {
@@ -309,6 +322,13 @@ impl Machine for TxnMachine {
             Event::EndTransaction(it) => {
                 Answer::EndTransaction(self.end_transaction(&mut step, &it))
             }
+            Event::MarkersMissing(MarkersMissing(id, partitions)) => {
+                self.unmarked.insert(id, partitions);
+                // The next attempt to write them must not wait for a commit.
+                let response = (request_id, Answer::MarkersMissing(()));
+                step.outcome.immediate_responses.push(response);
+                return step.outcome;
+            }
             Event::MarkersWritten(MarkersWritten(id)) => {
                 self.complete(&mut step, &id);
                 Answer::MarkersWritten(())
@@ -318,7 +338,7 @@ impl Machine for TxnMachine {
                 return step.outcome;
             }
             Event::DescribeTransaction(DescribeTransaction(id)) => {
-                Answer::DescribeTransaction(self.ids.get(&id).map(|it| it.stored.clone()))
+                Answer::DescribeTransaction(self.describe(&id))
             }
             Event::ListTransactions(requests::ListTransactions) => {
                 Answer::ListTransactions(self.list())

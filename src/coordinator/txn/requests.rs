@@ -13,6 +13,7 @@ define_requests! {
     InitProducer -> Result<ProducerEpoch, NotBumped>;
     AddPartitions -> Result<Vec<ErrorCode>, ErrorCode>;
     EndTransaction -> Result<ProducerEpoch, NotBumped>;
+    MarkersMissing -> ();
     MarkersWritten -> ();
     AwaitCompletion -> ();
     DescribeTransaction -> Option<Transaction>;
@@ -97,6 +98,10 @@ pub(crate) struct Marker {
     /// Whether the epoch is that of the producer's next transaction.
     pub(crate) has_next_epoch: bool,
 }
+
+/// Only these partitions of a prepared transaction still lack their marker. They are sorted.
+#[derive(Clone, Debug)]
+pub(crate) struct MarkersMissing(pub(crate) Arc<str>, pub(crate) Vec<TopicPartition>);
 
 /// All partitions of a prepared transaction have committed their marker.
 #[derive(Clone, Debug)]

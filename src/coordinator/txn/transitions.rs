@@ -5,6 +5,7 @@ use super::records::{NO_PRODUCER_ID, Transaction, TxnState};
 use super::requests::{
     AddMode, AddPartitions, EndTransaction, InitProducer, NotBumped, ProducerEpoch,
 };
+use crate::base::ProducerId;
 use crate::protocol::error::ErrorCode::{
     self, ConcurrentTransactions, InvalidProducerIdMapping, InvalidTxnState, ProducerFenced,
 };
@@ -75,7 +76,7 @@ impl TxnMetadata {
         if is_retry && last_epoch != self.last_epoch {
             return Err(ProducerFenced.into());
         }
-        let mut stored = Transaction {
+        let stored = Transaction {
             producer_epoch: own.epoch.saturating_add((!is_retry).into()),
             timeout_ms: request.timeout_ms,
             state: TxnState::Empty,
@@ -83,11 +84,7 @@ impl TxnMetadata {
             started_ms: -1,
             ..self.stored
         };
-        if stored.producer_epoch > LAST_EPOCH {
-            stored.producer_id = request.unused_id.ok_or(NotBumped::NeedsProducerId)?;
-            (stored.previous_producer_id, stored.producer_epoch) = (own.id, 0);
-        }
-        Ok(Self { stored, last_epoch })
+        Self { stored, last_epoch }.with_usable_epoch(request.unused_id)
     }
 
     /// Adds partitions; `None` if nothing changes.
@@ -152,6 +149,12 @@ impl TxnMetadata {
             {
                 Err(InvalidTxnState.into())
             }
+            // The abort after a timeout has taken the epoch that no producer may use.
+            TxnState::Complete { .. }
+                if sent_last_decision && request.bumps_epoch && own.epoch > LAST_EPOCH =>
+            {
+                self.clone().with_usable_epoch(request.unused_id).map(Some)
+            }
             TxnState::Complete { .. } if sent_last_decision => Ok(None),
             // Kafka fences a producer that aborts its next, empty transaction this early.
             TxnState::Prepare { .. } if sent_last_decision || sender == own => {
@@ -202,6 +205,17 @@ impl TxnMetadata {
             stored.previous_producer_id = self.stored.producer_id;
         }
         Some(Self { stored, ..*self })
+    }
+
+    /// Replaces a producer id whose epochs are used up.
+    fn with_usable_epoch(mut self, unused_id: Option<ProducerId>) -> Result<Self, NotBumped> {
+        let stored = &mut self.stored;
+        if stored.producer_epoch > LAST_EPOCH {
+            stored.previous_producer_id = stored.producer_id;
+            stored.producer_id = unused_id.ok_or(NotBumped::NeedsProducerId)?;
+            stored.producer_epoch = 0;
+        }
+        Ok(self)
     }
 
     fn decided(&self, request: &EndTransaction) -> Result<Self, NotBumped> {

@@ -3,7 +3,7 @@
 use super::requests::AddMode::{self, ByLeader, ByProducer, VerifyOnly};
 use super::transitions::LAST_EPOCH;
 use super::*;
-use crate::base::{ProducerId, TopicPartition};
+use crate::base::ProducerId;
 use crate::coordinator::entry::StoredRecord;
 use crate::machine::request::Request;
 use crate::machine::testkit::{ReplayableMachine, Scenario};
@@ -277,6 +277,37 @@ fn a_producer_gets_another_id_when_its_epochs_are_used_up() {
     let new = story.inits(Some(old)).unwrap();
     assert!(new.id != old.id && new.epoch == 0);
     assert_eq!(story.inits(Some(old)), Ok(new));
+    story.reloads();
+}
+
+#[test]
+fn a_producer_continues_after_a_timeout_in_its_last_epoch() {
+    let (mut story, _) = story(2);
+    let old = story.skips_to_last_epoch();
+    story.adds(old, 0, ByLeader).unwrap();
+    story.sleeps(secs(40));
+    story.marks();
+    assert_eq!(story.ends(old, COMMIT), Err(InvalidTxnState));
+    let new = story.ends(old, ABORT).unwrap();
+    assert!(new.id != old.id && new.epoch == 0);
+    story.reloads();
+    assert_eq!(story.ends(old, ABORT), Ok(new));
+    story.adds(new, 0, ByLeader).unwrap();
+    story.reloads();
+}
+
+#[test]
+fn a_prepared_transaction_is_described_with_the_partitions_that_lack_a_marker() {
+    let (mut story, ann) = story(2);
+    story.adds(ann, 0, ByLeader).unwrap();
+    story.adds(ann, 1, ByLeader).unwrap();
+    story.ends(ann, COMMIT).unwrap();
+    let missing = vec![TopicPartition::new("t", 1)];
+    story.asks(MarkersMissing("x".into(), missing.clone()));
+    let described = story.asks(DescribeTransaction("x".into())).unwrap();
+    assert!(described.partitions().eq(missing));
+    story.marks();
+    assert!(story.machine.unmarked.is_empty());
     story.reloads();
 }
 
