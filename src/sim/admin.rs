@@ -17,7 +17,9 @@ use tracing::info;
 
 use super::client::{Client, SERVER_TIMEOUT_MS, succeeded, text};
 use super::cluster::{CONTROLLER_PORT, REPLICATION_FACTOR};
-use super::{PARTITIONS, TOPIC, consumer, producer};
+use super::consumer::{CoordinatorKind, find_coordinator_of};
+use super::{PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC, USED_PARTITIONS, producer};
+use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic};
 use crate::os::sim;
 use crate::protocol::error::ErrorCode;
 
@@ -34,14 +36,30 @@ const TOPIC_ERRORS: &[ErrorCode] = &[
     ErrorCode::UnknownTopicOrPartition,
 ];
 
-/// Creates the topics for records and for committed offsets.
-pub(super) async fn create_workload_topic(mut client: Client) {
+/// Creates the topics for records and those of the coordinators.
+pub(super) async fn create_workload_topics(mut client: Client) {
     let create = async |client: &mut Client| {
-        create_topic(client, TOPIC, PARTITIONS).await;
+        let partitions = if is_internal_topic(client.topic) {
+            1
+        } else {
+            PARTITIONS
+        };
+        create_topic(client, client.topic, partitions).await;
         client.leader(0).await
     };
-    client.retry(create).await;
-    client.retry(consumer::find_coordinator).await;
+    let mut topics = vec![TOPIC, TRANSACTIONAL_TOPIC];
+    if sim::one_in(2) {
+        // With small segments, coordinators move between replicas that are being compacted.
+        topics.extend([GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC]);
+    }
+    for topic in topics {
+        Client::of_topic(&client.world, topic).retry(create).await;
+    }
+    for kind in [CoordinatorKind::Group, CoordinatorKind::Transaction] {
+        client
+            .retry(async |client| find_coordinator_of(client, kind).await)
+            .await;
+    }
 }
 
 /// Makes random changes until the repaired cluster has created a topic.
@@ -73,11 +91,19 @@ async fn create_topic(client: &mut Client, name: &str, partitions: i32) -> Optio
     let small_segments = CreatableTopicConfig::default()
         .with_name(text("internal.segment.bytes"))
         .with_value(Some(text(sim::pick(&["500", "2000"]))));
+    let policy = if is_internal_topic(name) {
+        "compact"
+    } else {
+        "delete"
+    };
+    let policy = CreatableTopicConfig::default()
+        .with_name(text("cleanup.policy"))
+        .with_value(Some(text(policy)));
     let topic = CreatableTopic::default()
         .with_name(text(name))
         .with_num_partitions(partitions)
         .with_replication_factor(REPLICATION_FACTOR.try_into().unwrap())
-        .with_configs(vec![small_segments]);
+        .with_configs(vec![small_segments, policy]);
     let request = CreateTopicsRequest::default()
         .with_timeout_ms(SERVER_TIMEOUT_MS)
         .with_topics(vec![topic]);
@@ -129,7 +155,7 @@ async fn reassign(client: &mut Client) -> Option<()> {
     let mut brokers = client.world.cluster.brokers();
     let replicas = (0..REPLICATION_FACTOR).map(|_| brokers.swap_remove(sim::below(brokers.len())));
     let replicas: Vec<_> = replicas.map(BrokerId).collect();
-    let (name, index) = sim::pick(&[(TOPIC, 0), (TOPIC, 1), ("__consumer_offsets", 0)]);
+    let (name, index) = sim::pick(USED_PARTITIONS);
     info!(?replicas, "reassigning {name}-{index}");
     let partition = ReassignablePartition::default()
         .with_partition_index(index)

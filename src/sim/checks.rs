@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use kafka_protocol::messages::BrokerId;
 use tracing::debug;
@@ -10,7 +10,8 @@ use tracing::debug;
 use super::admin::{self, METADATA_TOPIC, NEW_TOPIC_PREFIX};
 use super::client::Client;
 use super::cluster::{Cluster, REPLICATION_FACTOR, SimNode};
-use super::{PARTITIONS, TOPIC, consumer};
+use super::{PARTITIONS, TOPIC, USED_PARTITIONS, committed_reader, consumer};
+use crate::metadata::names::is_internal_topic;
 use crate::os::disk::Disk;
 use crate::protocol::records::batch::Batches;
 
@@ -23,6 +24,7 @@ type StoredLog = BTreeMap<i64, Vec<u8>>;
 pub(super) async fn run(mut client: Client) {
     let world = client.world.clone();
     client.retry(settled_assignments).await;
+    committed_reader::check_atomicity(&world).await;
     let mut ranges = Vec::new();
     for partition in 0..PARTITIONS {
         ranges.push(check_records_and_commits(Client::new(&world), partition).await);
@@ -45,10 +47,19 @@ pub(super) async fn run(mut client: Client) {
         let name = format!("{TOPIC}-{partition}");
         check_replicas(cluster, &name, &assignments[&name].1, range);
     }
-    let name = "__consumer_offsets-0";
-    let (leader, replicas) = &assignments[name];
-    let end = stored_log(cluster.node(*leader), name).len();
-    check_replicas(cluster, name, replicas, 0..end.try_into().unwrap());
+    for (topic, index) in USED_PARTITIONS.iter().filter(|(topic, _)| *topic != TOPIC) {
+        let name = format!("{topic}-{index}");
+        let (leader, replicas) = &assignments[&name];
+        // Each replica of an internal topic compacts its closed segments at a time of its own.
+        let compacting = replicas.iter().filter(|_| is_internal_topic(topic));
+        let active = compacting.filter_map(|id| segments(cluster.node(*id), &name).pop_last());
+        let start = active
+            .map(|(base_offset, _)| base_offset)
+            .max()
+            .unwrap_or(0);
+        let (last, _) = stored_log(cluster.node(*leader), &name).pop_last().unwrap();
+        check_replicas(cluster, &name, replicas, start..last + 1);
+    }
     check_metadata_logs(cluster, committed);
 }
 
@@ -147,15 +158,24 @@ fn check_metadata_logs(cluster: &Cluster, high_watermark: i64) {
     }
 }
 
-fn stored_log(node: &SimNode, name: &str) -> StoredLog {
+/// The files of a replica's segments by their base offsets.
+fn segments(node: &SimNode, name: &str) -> BTreeMap<i64, PathBuf> {
     let dirs = node.config.data_dirs();
     let mut dirs = dirs.iter().map(|dir| Path::new(dir).join(name));
     let dir = dirs.find(|dir| dir.exists());
     let dir = dir.unwrap_or_else(|| panic!("node {} lacks {name}", node.id()));
-    let mut log = StoredLog::new();
+    let segment = |file: &str| Some((file.strip_suffix(".log")?.parse().ok()?, dir.join(file)));
     let files = Disk.list(&dir).unwrap();
-    for segment in files.iter().filter(|file| file.name.ends_with(".log")) {
-        for batch in Batches::new(&Disk.read(&dir.join(&segment.name)).unwrap()) {
+    files
+        .iter()
+        .filter_map(|file| segment(&file.name))
+        .collect()
+}
+
+fn stored_log(node: &SimNode, name: &str) -> StoredLog {
+    let mut log = StoredLog::new();
+    for path in segments(node, name).values() {
+        for batch in Batches::new(&Disk.read(path).unwrap()) {
             let batch = batch.unwrap();
             let offsets = batch.header.base_offset..batch.header.next_offset();
             log.extend(offsets.map(|offset| (offset, batch.bytes().to_vec())));

@@ -22,9 +22,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The last version of Produce and Fetch that identifies topics by name.
 pub(super) const VERSION_WITH_NAMES: i16 = 12;
 
-/// A client, which uses at most one partition of the workload's topic.
+/// A client, which uses at most one partition of its topic.
 pub(super) struct Client {
     pub(super) world: Rc<World>,
+    pub(super) topic: &'static str,
     connections: BTreeMap<(i32, u16), Connection>,
     leader: Option<i32>,
     /// The newest known epoch of the partition. Older metadata is ignored (KIP-320).
@@ -35,9 +36,17 @@ impl Client {
     pub(super) fn new(world: &Rc<World>) -> Self {
         Self {
             world: world.clone(),
+            topic: TOPIC,
             connections: BTreeMap::new(),
             leader: None,
             leader_epoch: -1,
+        }
+    }
+
+    pub(super) fn of_topic(world: &Rc<World>, topic: &'static str) -> Self {
+        Self {
+            topic,
+            ..Self::new(world)
         }
     }
 
@@ -104,7 +113,9 @@ impl Client {
     pub(super) async fn leader(&mut self, partition: i32) -> Option<i32> {
         if self.leader.is_none() {
             let topics = self.metadata(self.any_broker()).await?.topics;
-            let topic = topics.iter().find(|one| one.name == Some(text(TOPIC)))?;
+            let topic = topics
+                .iter()
+                .find(|one| one.name == Some(text(self.topic)))?;
             let found = topic
                 .partitions
                 .iter()

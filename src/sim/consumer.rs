@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -25,7 +26,7 @@ use crate::protocol::records::record::Records;
 const GROUP: &str = "readers";
 
 /// The last version of OffsetCommit and OffsetFetch that identifies topics by name.
-const OFFSETS_VERSION: i16 = 9;
+pub(super) const OFFSETS_VERSION: i16 = 9;
 
 /// A former coordinator needs longer than this to catch up and to be elected again.
 const REELECTION_MIN: Duration = Duration::from_millis(30);
@@ -39,12 +40,18 @@ const FETCH_ERRORS: &[ErrorCode] = &[
     ErrorCode::KafkaStorageError,
 ];
 
-const COORDINATOR_ERRORS: &[ErrorCode] = &[
+pub(super) const COORDINATOR_ERRORS: &[ErrorCode] = &[
     ErrorCode::NotCoordinator,
     ErrorCode::CoordinatorNotAvailable,
     ErrorCode::CoordinatorLoadInProgress,
     ErrorCode::UnknownTopicOrPartition,
 ];
+
+#[derive(Clone, Copy)]
+pub(super) enum Isolation {
+    ReadUncommitted = 0,
+    ReadCommitted = 1,
+}
 
 /// Reads and commits until the repaired cluster has acknowledged a commit.
 pub(super) async fn run(mut client: Client, partition: i32) {
@@ -71,11 +78,16 @@ pub(super) async fn run(mut client: Client, partition: i32) {
 /// Adds the records of one Fetch response to the history; returns the offset after them.
 pub(super) async fn read(client: &mut Client, partition: i32, offset: i64) -> i64 {
     client
-        .retry(async |client| fetch(client, partition, offset).await)
+        .retry(async |client| try_read(client, partition, offset).await)
         .await
 }
 
-async fn fetch(client: &mut Client, partition: i32, mut offset: i64) -> Option<i64> {
+pub(super) async fn fetch(
+    client: &mut Client,
+    partition: i32,
+    offset: i64,
+    isolation: Isolation,
+) -> Option<PartitionData> {
     let leader = client.leader(partition).await?;
     let wanted = FetchPartition::default()
         .with_partition(partition)
@@ -83,18 +95,23 @@ async fn fetch(client: &mut Client, partition: i32, mut offset: i64) -> Option<i
         .with_fetch_offset(offset)
         .with_partition_max_bytes(1 << 20);
     let topic = FetchTopic::default()
-        .with_topic(text(TOPIC))
+        .with_topic(text(client.topic))
         .with_partitions(vec![wanted]);
     let request = FetchRequest::default()
+        .with_isolation_level(isolation as i8)
         .with_min_bytes(1)
         .with_max_wait_ms(500)
         .with_topics(vec![topic]);
-    let response = client
+    let mut response = client
         .call_port((leader, BROKER_PORT), &request, VERSION_WITH_NAMES)
         .await?;
-    let response = &response.responses[0].partitions[0];
+    let response = response.responses[0].partitions.remove(0);
     succeeded(response.error_code, FETCH_ERRORS)?;
+    Some(response)
+}
 
+async fn try_read(client: &mut Client, partition: i32, mut offset: i64) -> Option<i64> {
+    let response = fetch(client, partition, offset, Isolation::ReadUncommitted).await?;
     let mut history = client.world.history.borrow_mut();
     for batch in Batches::new(response.records.as_deref().unwrap_or_default()) {
         let batch = batch.unwrap();
@@ -154,8 +171,21 @@ async fn check_and_commit(client: &mut Client, partition: i32, offset: i64) -> O
     Some(())
 }
 
+/// The coordinator of all groups, since their topic has one partition.
 pub(super) async fn find_coordinator(client: &mut Client) -> Option<i32> {
-    let request = FindCoordinatorRequest::default().with_coordinator_keys(vec![text(GROUP)]);
+    find_coordinator_of(client, CoordinatorKind::Group).await
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum CoordinatorKind {
+    Group = 0,
+    Transaction = 1,
+}
+
+pub(super) async fn find_coordinator_of(client: &mut Client, kind: CoordinatorKind) -> Option<i32> {
+    let request = FindCoordinatorRequest::default()
+        .with_key_type(kind as i8)
+        .with_coordinator_keys(vec![text(GROUP)]);
     let response = client.call(client.any_broker(), &request).await?;
     succeeded(response.coordinators[0].error_code, COORDINATOR_ERRORS)?;
     Some(response.coordinators[0].node_id.0)

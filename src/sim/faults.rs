@@ -12,7 +12,7 @@ use tracing::info;
 
 use super::admin::METADATA_TOPIC;
 use super::cluster::{AllowedCrashes, Cluster, SimNode};
-use super::{TOPIC, World};
+use super::{USED_PARTITIONS, World};
 use crate::os::clock;
 use crate::os::sim::net::{self, Link};
 use crate::os::sim::{self, process::Crash};
@@ -91,7 +91,10 @@ pub(super) async fn inject_and_repair(world: &World) -> Result<usize, JoinError>
 
 /// Prefers leaders, whose faults have the most consequences.
 fn random_victim(world: &World) -> Rc<SimNode> {
-    let partition = sim::pick(&[(TOPIC, 0), (TOPIC, 1), (METADATA_TOPIC, 0)]);
+    let partition = match sim::one_in(3) {
+        true => (METADATA_TOPIC, 0),
+        false => sim::pick(USED_PARTITIONS),
+    };
     match world.history.borrow().last_leader(partition) {
         Some(leader) if sim::one_in(2) => world.cluster.node(leader).clone(),
         _ => sim::pick(&world.cluster.nodes),

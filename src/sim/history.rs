@@ -2,12 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::transaction_history::TransactionHistory;
+
 /// The observations of all clients.
 #[derive(Default)]
 pub(super) struct History {
     partitions: BTreeMap<i32, PartitionHistory>,
     /// Leaders by topic, partition and epoch.
     leaders: BTreeMap<(String, i32, i32), i32>,
+    pub(super) transactions: TransactionHistory,
     pub(super) producer_ids: BTreeSet<i64>,
     /// Topics whose creation was acknowledged, and whose deletion was not requested.
     pub(super) created_topics: Vec<String>,

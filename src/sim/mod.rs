@@ -5,18 +5,22 @@
 //! - `cluster`: the nodes and their options; `faults`: what happens to them
 //! - `client`: requests; `producer`, `consumer`, `admin`: the workload
 //! - `history`: what clients have seen, checked as it arrives; `checks`: the state at the end
+//! - `transactional_producer`, `committed_reader`, `transaction_history`: the same for transactions
 //! - `seeds`: the tests, which run each seed in a new process; `logging`: the log of a run
 
 mod admin;
 mod checks;
 mod client;
 mod cluster;
+mod committed_reader;
 mod consumer;
 mod faults;
 mod history;
 mod logging;
 mod producer;
 mod seeds;
+mod transaction_history;
+mod transactional_producer;
 
 use std::cell::{Cell, RefCell};
 use std::path::Path;
@@ -28,6 +32,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 use tracing::info;
 
+use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::os::sim::{self, process::Process};
 use client::Client;
 use cluster::Cluster;
@@ -35,7 +40,20 @@ use history::History;
 
 /// The topic that producers and consumers use.
 const TOPIC: &str = "records";
+/// The topic that transactions write to.
+const TRANSACTIONAL_TOPIC: &str = "transactions";
+/// The number of partitions of each of them.
 const PARTITIONS: i32 = 2;
+
+/// All partitions that get records.
+const USED_PARTITIONS: &[(&str, i32)] = &[
+    (TOPIC, 0),
+    (TOPIC, 1),
+    (TRANSACTIONAL_TOPIC, 0),
+    (TRANSACTIONAL_TOPIC, 1),
+    (GROUP_METADATA_TOPIC, 0),
+    (TRANSACTION_STATE_TOPIC, 0),
+];
 
 /// The virtual time in which a cluster without faults must complete a step.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
@@ -70,7 +88,7 @@ async fn run(dir: &Path, acks: i16) -> String {
     let processes: Vec<_> = processes.collect();
     let client = || Client::new(&world);
 
-    let setup = processes[0].spawn(admin::create_workload_topic(client()));
+    let setup = processes[0].spawn(admin::create_workload_topics(client()));
     complete("the start of the cluster", setup).await;
 
     let mut clients = vec![processes[0].spawn(admin::run(client()))];
@@ -80,6 +98,10 @@ async fn run(dir: &Path, acks: i16) -> String {
         }
         clients.push(sim::pick(&processes).spawn(consumer::run(client(), partition)));
     }
+    for (process, id) in processes.iter().zip(["first", "second"]) {
+        clients.push(process.spawn(transactional_producer::run(world.clone(), id)));
+    }
+    clients.push(sim::pick(&processes).spawn(committed_reader::run(world.clone())));
     let faults = complete("the faults", faults::inject_and_repair(&world)).await;
     world.is_repaired.set(true);
     complete("the last operations of the clients", try_join_all(clients)).await;
@@ -90,9 +112,10 @@ async fn run(dir: &Path, acks: i16) -> String {
     .await;
 
     format!(
-        "{} nodes, {faults} faults, {} records, {:?}, trace {:08x}",
+        "{} nodes, {faults} faults, {} records, {}, {:?}, trace {:08x}",
         world.cluster.nodes.len(),
         world.history.borrow().record_count(),
+        world.history.borrow().transactions,
         sim::elapsed(),
         sim::trace_hash()
     )

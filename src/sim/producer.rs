@@ -14,7 +14,7 @@ use crate::os::{clock, sim};
 use crate::protocol::error::ErrorCode;
 use crate::protocol::records::build::BatchBuilder;
 
-const PRODUCE_ERRORS: &[ErrorCode] = &[
+pub(super) const PRODUCE_ERRORS: &[ErrorCode] = &[
     ErrorCode::NotLeaderOrFollower,
     ErrorCode::UnknownTopicOrPartition,
     ErrorCode::RequestTimedOut,
@@ -82,11 +82,15 @@ fn request(partition: i32, producer: i64, sequences: Range<i32>) -> ProduceReque
         let value = RecordId { producer, sequence }.value();
         batch.append(clock::wall_ms(), None, Some(&value), &[]);
     }
+    produce_request(TOPIC, partition, batch)
+}
+
+pub(super) fn produce_request(topic: &str, partition: i32, batch: BatchBuilder) -> ProduceRequest {
     let partition = PartitionProduceData::default()
         .with_index(partition)
         .with_records(Some(batch.build().unwrap().into()));
     let topic = TopicProduceData::default()
-        .with_name(text(TOPIC))
+        .with_name(text(topic))
         .with_partition_data(vec![partition]);
     ProduceRequest::default()
         .with_timeout_ms(SERVER_TIMEOUT_MS)
