@@ -24,6 +24,31 @@ const FENCED_LEADER_EPOCH: i16 = 74;
 const UNKNOWN_LEADER_EPOCH: i16 = 75;
 
 #[test]
+fn b046_a_retry_waits_until_the_first_copy_is_replicated() {
+    let mut cluster = Cluster::start_three_brokers(PATIENT);
+    cluster.create_topic_on("t", &[&[1, 2]], &[]);
+    cluster.write("t", &["a"]);
+    let record = Record {
+        producer_id: 7,
+        producer_epoch: 0,
+        sequence: 0,
+        ..record(0, b"b")
+    };
+    let batch = encode_batch(&[record]);
+    let mut request = produce("t", -1, &[b"replaced"]).with_timeout_ms(100);
+    request.topic_data[0].partition_data[0].records = Some(batch.clone());
+    cluster.freeze(2);
+    for _ in 0..2 {
+        let response = cluster.connect(1).call(9, &request);
+        let row = &response.responses[0].partition_responses[0];
+        assert_eq!((row.error_code, row.base_offset), (REQUEST_TIMED_OUT, 1));
+    }
+    cluster.resume(2);
+    assert_eq!(cluster.connect(1).try_produce_batch("t", batch), (0, 1));
+    assert_eq!(cluster.equal_replicas("t").values(), ["a", "b"]);
+}
+
+#[test]
 fn b047_sequences_are_checked_only_by_the_leader_and_move_with_it() {
     let cluster = Cluster::start_three_brokers(&[]);
     cluster.create_topic_on("t", &[&[1, 2]], &[]);
@@ -73,7 +98,7 @@ fn b054_b176_requests_that_wait_for_a_stalled_follower_time_out_once() {
 }
 
 #[test]
-fn b089_b176_other_brokers_refuse_requests_and_name_the_leader() {
+fn b048_b089_b176_other_brokers_refuse_requests_and_name_the_leader() {
     let cluster = Cluster::start_three_brokers(&[]);
     let topic_id = cluster.create_topic_on("t", &[&[1, 2]], &[]);
     cluster.write("t", &["a"]);

@@ -4,10 +4,10 @@ use crate::base::{LeaderEpoch, NodeId, PartitionEpoch};
 use crate::metadata::image::topics::LeaderRecovery;
 use crate::protocol::error::ErrorCode::{
     ElectionNotNeeded, IneligibleReplica, InvalidRequest, NewLeaderElected,
-    NoReassignmentInProgress, PreferredLeaderNotAvailable,
+    NoReassignmentInProgress, NotController, PreferredLeaderNotAvailable,
 };
 
-use super::requests::{ElectLeaders, Election};
+use super::requests::{AlterPartition, ElectLeaders, Election, NewIsr};
 use super::testkit::{TestCluster, cluster_with_brokers, config, node_ids, secs, topic_on_brokers};
 
 #[test]
@@ -42,6 +42,30 @@ fn a_leader_shrinks_and_grows_its_isr() {
         cluster.alter_isr(one, "t", &[(1, -1), (2, -1)]),
         Err(IneligibleReplica)
     );
+    cluster.check_reload();
+}
+
+/// The report B208 (KAFKA-14154).
+#[test]
+fn a_leader_with_newer_epochs_is_sent_to_another_controller() {
+    let (mut cluster, [one, _]) = cluster_with_brokers([1, 2]);
+    cluster.create_topic(topic_on_brokers("t", [1, 2])).unwrap();
+    let topic = cluster.story.machine.image().topics.topic_id("t").unwrap();
+    for (leader_epoch, partition_epoch) in [(1, 0), (0, 1)] {
+        let new = NewIsr {
+            partition: 0,
+            leader_epoch: LeaderEpoch(leader_epoch),
+            isr: vec![(one.id, one.epoch)],
+            leader_recovery_state: 0,
+            partition_epoch: PartitionEpoch(partition_epoch),
+        };
+        let request = AlterPartition {
+            broker_id: one.id,
+            broker_epoch: one.epoch,
+            topics: vec![(topic, vec![new])],
+        };
+        assert_eq!(cluster.send(request).unwrap()[0].1[0].1, Err(NotController));
+    }
     cluster.check_reload();
 }
 
