@@ -94,7 +94,10 @@ const LAYERS: &[(&str, &[&str])] = &[
             "server", "tools",
         ],
     ),
-    ("sim", &["os", "protocol", "config", "client", "server"]),
+    (
+        "sim",
+        &["os", "protocol", "config", "metadata", "client", "server"],
+    ),
 ];
 
 /// Directories whose files and folders do not import each other in a circle.
