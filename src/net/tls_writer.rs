@@ -12,8 +12,9 @@ use crate::os::page_cache;
 use crate::protocol::chunk::{Chunk, Chunks, FileSlice};
 
 /// The most bytes that are encrypted before other connections of the thread have their turn. This is
-/// a multiple of the size of a record.
-const ENCRYPTED_BYTES_MAX: usize = 512 << 10;
+/// a multiple of the size of a record. A response with the default `max.partition.fetch.bytes` of
+/// consumers fits in with its header, which costs 10 % less CPU time than parts of 512 KiB.
+const ENCRYPTED_BYTES_MAX: usize = (1 << 20) + SLOT_BYTES;
 
 /// Sends short chunks without waiting for the socket or the disk; returns whether all were sent. The
 /// rest stays in `chunks` and in the connection, for [`write_all`].
