@@ -380,15 +380,7 @@ impl Cluster {
         replicas: &[&[i32]],
         options: &[(&str, &str)],
     ) -> Uuid {
-        let assignments = (0..).zip(replicas).map(|(partition, ids)| {
-            CreatableReplicaAssignment::default()
-                .with_partition_index(partition)
-                .with_broker_ids(ids.iter().copied().map(BrokerId).collect())
-        });
-        let mut request = create_request(topic, -1, options);
-        request.topics[0].replication_factor = -1;
-        request.topics[0].assignments = assignments.collect();
-        self.create(&request)
+        self.create(&create_request_on(topic, replicas, options))
     }
 
     #[track_caller]
@@ -524,4 +516,21 @@ fn poll<T>(mut find: impl FnMut() -> Option<T>) -> Option<T> {
         }
         thread::park_timeout(Duration::from_millis(20));
     }
+}
+
+/// The request for a topic with the replicas of each partition.
+pub fn create_request_on(
+    topic: &str,
+    replicas: &[&[i32]],
+    options: &[(&str, &str)],
+) -> CreateTopicsRequest {
+    let assignments = (0..).zip(replicas).map(|(partition, ids)| {
+        CreatableReplicaAssignment::default()
+            .with_partition_index(partition)
+            .with_broker_ids(ids.iter().copied().map(BrokerId).collect())
+    });
+    let mut request = create_request(topic, -1, options);
+    request.topics[0].replication_factor = -1;
+    request.topics[0].assignments = assignments.collect();
+    request
 }

@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use kafka_protocol::messages::describe_topic_partitions_request::TopicRequest;
 use kafka_protocol::messages::{DescribeTopicPartitionsRequest, ProduceResponse};
 use protocol_tests::broker::free_port;
-use protocol_tests::cluster::{Cluster, QUICK_FAILOVER};
+use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, create_request_on};
 use protocol_tests::log_dirs::{SmallFileSystem, checkpoint_offset, move_replica, utf8};
 use protocol_tests::replicas::PATIENT;
 use protocol_tests::skip_unless_barnabas;
@@ -239,6 +239,45 @@ fn replicas_on_a_full_disk_leave_the_isr_at_once_and_return() {
         cluster.move_partition(topic, &[1, 2, 3]);
         cluster.write(topic, &["again"]);
         assert!(cluster.equal_replicas(topic).values() == ["small", &large, "again"]);
+    }
+}
+
+#[test]
+fn a_leader_that_cannot_create_its_log_is_replaced_and_returns() {
+    skip_unless_barnabas!();
+    let cluster = Cluster::start_three_brokers(PATIENT);
+    let obstacle = cluster.node(1).log_dir().join("t-0");
+    fs::write(&obstacle, "a file in the place of the directory").unwrap();
+    let request = create_request_on("t", &[&[1, 2, 3]], TWO_IN_SYNC);
+    assert_eq!(cluster.connect(2).call(7, &request).topics[0].error_code, 0);
+    cluster.wait_for_isr("t", &[2, 3]);
+    cluster.write("t", &["a"]);
+    fs::remove_file(obstacle).unwrap();
+    cluster.move_partition("t", &[1, 2, 3]);
+    cluster.write("t", &["b"]);
+    assert_eq!(cluster.equal_replicas("t").values(), ["a", "b"]);
+}
+
+/// These releases make followers use versions 13, 15 and 17 of Fetch.
+#[test]
+fn brokers_replicate_and_fail_over_at_older_metadata_versions() {
+    for release in ["3.3-IV3", "3.6-IV2", "3.9-IV0"] {
+        let mut cluster = Cluster::prepare_three_brokers(&[]);
+        cluster
+            .node(4)
+            .format_with_kafka_storage(&["--release-version", release]);
+        cluster.start_all();
+        cluster.create_topic_on("t", &[&[1, 2, 3]], TWO_IN_SYNC);
+        cluster.write("t", &["a"]);
+        cluster.kill(1);
+        cluster.write("t", &["b"]);
+        cluster.restart(1);
+        cluster.move_partition("t", &[1, 2, 3]);
+        assert_eq!(
+            cluster.equal_replicas("t").values(),
+            ["a", "b"],
+            "{release}"
+        );
     }
 }
 

@@ -4,16 +4,13 @@
 use std::fs;
 
 use kafka_protocol::messages::OffsetForLeaderEpochRequest;
-use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use kafka_protocol::records::Record;
-use protocol_tests::cluster::Cluster;
+use protocol_tests::cluster::{Cluster, create_request_on};
 use protocol_tests::replicas::{PATIENT, UNCLEAN};
-use protocol_tests::topics::{
-    create_request, delete_records, delete_records_request, delete_topic,
-};
+use protocol_tests::topics::{delete_records, delete_records_request, delete_topic};
 use protocol_tests::wire::{
     encode_batch, fetch, list_offsets, metadata, produce, record, topic_name,
 };
@@ -236,11 +233,7 @@ fn b209_a_returning_broker_does_not_use_the_log_of_a_deleted_topic() {
     for id in [1, 2] {
         cluster.wait_until("the topic is gone", || cluster.replica(id, "t").is_none());
     }
-    let mut request = create_request("t", -1, &[]);
-    let replicas =
-        CreatableReplicaAssignment::default().with_broker_ids([1, 2, 3].map(Into::into).into());
-    request.topics[0].assignments = vec![replicas];
-    request.topics[0].replication_factor = -1;
+    let request = create_request_on("t", &[&[1, 2, 3]], &[]);
     assert_eq!(client.call(7, &request).topics[0].error_code, 0);
     cluster.write("t", &["new"]);
     cluster.restart(3);

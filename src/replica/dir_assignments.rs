@@ -6,9 +6,11 @@
 use std::sync::Arc;
 
 use super::changed_partitions::PartitionKey;
+use super::isr::LeaderAndIsr;
 use super::manager::ReplicaManager;
 use super::partition::Partition;
 use crate::base::{DirectoryId, TopicId};
+use crate::metadata::image::brokers::LOST;
 
 /// The log directories of replicas and the failed log directories to report to the controller.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -24,6 +26,15 @@ impl ReplicaManager {
         let assigned_dir = partition.assigned_dir();
         if assigned_dir.is_some_and(|assigned| assigned != partition.dir_to_register()) {
             self.background.dir_assignments.insert(partition.key());
+        }
+    }
+
+    /// Lets another replica lead a partition whose log cannot be created here (see `withdrawal.rs`).
+    /// Followers stay, since no leader would remain if all disks are full.
+    pub(super) fn withdraw_without_log(&self, key: PartitionKey, state: &LeaderAndIsr) {
+        if state.leader == self.node && state.isr.len() > state.required_in_sync() {
+            self.withdrawn_creations.lock().insert(key);
+            self.background.dir_assignments.insert(key);
         }
     }
 
@@ -44,7 +55,10 @@ impl ReplicaManager {
         }
         drop(unreported);
         let assignment = |key: PartitionKey| {
-            let partition = self.partition(key.0, key.1)?;
+            let is_withdrawn = self.withdrawn_creations.lock().remove(&key);
+            let Some(partition) = self.partition(key.0, key.1) else {
+                return is_withdrawn.then_some((key.0, key.1, LOST));
+            };
             let belongs_in = partition.dir_to_register();
             let has_changed = partition.assigned_dir() != Some(belongs_in);
             has_changed.then_some((key.0, key.1, belongs_in))

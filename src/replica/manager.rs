@@ -41,6 +41,8 @@ pub(crate) struct ReplicaManager {
     pub(super) effective_image: watch::Sender<Arc<MetadataImage>>,
     /// Partitions whose log could not be created. Creation is retried.
     pub(super) failed_creations: Mutex<HashSet<(TopicId, i32)>>,
+    /// Those of them that the next report names as lost, so that another replica becomes the leader.
+    pub(super) withdrawn_creations: Mutex<HashSet<(TopicId, i32)>>,
     /// Partitions whose log directory is offline.
     pub(super) offline_partitions: RwLock<HashSet<(TopicId, i32)>>,
     /// Whether the startup has loaded all existing logs.
@@ -62,6 +64,7 @@ impl ReplicaManager {
             applied_image: Mutex::default(),
             effective_image: watch::Sender::default(),
             failed_creations: Mutex::default(),
+            withdrawn_creations: Mutex::default(),
             offline_partitions: RwLock::default(),
             is_loaded: AtomicBool::new(false),
             cleaner_stats: Mutex::default(),

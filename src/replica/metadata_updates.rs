@@ -162,7 +162,9 @@ impl ReplicaManager {
             self.offline_partitions.write().insert(key);
             return None;
         }
-        if !self.may_create_log(&topic_partition, registration) {
+        let has_withdrawn_without_log =
+            assigned_dir == Some(LOST) && self.failed_creations.lock().contains(&key);
+        if !has_withdrawn_without_log && !self.may_create_log(&topic_partition, registration) {
             if self.offline_partitions.write().insert(key) {
                 // An empty log in another directory would hide acknowledged records.
                 error!(partition = %topic_partition, directory = ?assigned_dir, "the log directory of the partition is offline");
@@ -206,6 +208,8 @@ impl ReplicaManager {
                 if self.failed_creations.lock().insert(key) {
                     error!(partition = %topic_partition, %fault, "cannot create the log of the partition, retrying every second");
                 }
+                let state = LeaderAndIsr::from_registration(registration, topic_config.isr_limits);
+                self.withdraw_without_log(key, &state);
                 self.background
                     .retry_log_creation_at(clock::now() + RETRY_DELAY);
                 None
