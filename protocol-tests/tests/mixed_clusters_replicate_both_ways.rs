@@ -1,11 +1,14 @@
 //! A Barnabas broker and an Apache Kafka broker in one cluster, under a controller of either kind.
 //! Each broker leads, follows, truncates, fails and returns.
 
+use bytes::Bytes;
+use kafka_protocol::records::RecordBatchDecoder;
 use protocol_tests::BrokerKind::{self, ApacheKafka, Barnabas};
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::replicas::UNCLEAN;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::topics::delete_records;
+use protocol_tests::wire::Connection;
 
 const OFFSETS: &str = "__consumer_offsets";
 
@@ -19,6 +22,33 @@ fn under_a_barnabas_controller() {
 fn under_an_apache_kafka_controller() {
     skip_unless_barnabas!();
     replicate_both_ways(ApacheKafka);
+}
+
+/// A broker of Apache Kafka exits when it reads a batch with several.
+#[test]
+fn concurrent_changes_share_the_timestamp_of_their_metadata_batch() {
+    let cluster = Cluster::start_combined(3, &[]);
+    let node = cluster.node(cluster.active_controller());
+    std::thread::scope(|scope| {
+        for client in 0..8 {
+            scope.spawn(move || {
+                for number in 0..20 {
+                    Connection::open(node).create_topic(&format!("t-{client}-{number}"), 1);
+                }
+            });
+        }
+    });
+    let segment = node
+        .log_dir()
+        .join("__cluster_metadata-0/00000000000000000000.log");
+    let mut log = Bytes::from(std::fs::read(segment).unwrap());
+    let mut records = 0;
+    while let Ok(batch) = RecordBatchDecoder::decode(&mut log) {
+        let first = batch.records[0].timestamp;
+        assert!(batch.records.iter().all(|it| it.timestamp == first));
+        records += batch.records.len();
+    }
+    assert!(records > 2 * 8 * 20, "{records}");
 }
 
 fn replicate_both_ways(controller: BrokerKind) {
