@@ -12,7 +12,7 @@
 //! A batch is first checked, then written, and then applied to this state.
 //!
 //! - [`snapshot`]: the file that stores the state at an offset
-//! - [`rebuild`]: restores the state at an offset from a snapshot and the batches after it
+//! - `log/rebuild_producers.rs`: restores the state from a snapshot and the batches after it
 
 pub(super) mod snapshot;
 
