@@ -6,12 +6,14 @@ use std::net::TcpStream;
 
 use kafka_protocol::messages::describe_topic_partitions_request::TopicRequest;
 use kafka_protocol::messages::{DescribeTopicPartitionsRequest, ProduceResponse};
+use protocol_tests::bench::measure::cpu_time;
 use protocol_tests::broker::free_port;
 use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, create_request_on};
 use protocol_tests::log_dirs::{SmallFileSystem, checkpoint_offset, move_replica, utf8};
 use protocol_tests::replicas::PATIENT;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::slow_disk::HeldSyncs;
+use protocol_tests::topics::delete_records;
 use protocol_tests::wire::{frame, list_offsets, produce, topic_name};
 
 const LEADER_NOT_AVAILABLE: i16 = 5;
@@ -19,6 +21,12 @@ const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 const NOT_ENOUGH_REPLICAS: i16 = 19;
 const OFFSET_NOT_AVAILABLE: i16 = 78;
 const TWO_IN_SYNC: &[(&str, &str)] = &[("min.insync.replicas", "2")];
+/// With these options, a test fails if it depends on the timeout of a follower's fetch.
+const LONG_POLLS: &[(&str, &str)] = &[
+    ("replica.fetch.wait.max.ms", "500000"),
+    ("replica.socket.timeout.ms", "600000"),
+    ("replica.fetch.backoff.ms", "600000"),
+];
 
 /// A Produce request of version 10 with acks=all that does not time out.
 fn patient_produce(value: &[u8]) -> Vec<u8> {
@@ -89,12 +97,7 @@ fn a_new_leader_is_named_to_waiting_producers_and_withholds_its_end_offset() {
 fn a_new_partition_does_not_wait_for_a_held_fetch() {
     // A fetcher of Apache Kafka waits for its response.
     skip_unless_barnabas!();
-    let long_polls = [
-        ("replica.fetch.wait.max.ms", "500000"),
-        ("replica.socket.timeout.ms", "600000"),
-        ("replica.fetch.backoff.ms", "600000"),
-    ];
-    let cluster = Cluster::start_three_brokers(&[PATIENT, &long_polls].concat());
+    let cluster = Cluster::start_three_brokers(&[PATIENT, LONG_POLLS].concat());
     for topic in ["a", "b", "c"] {
         cluster.create_topic_on(topic, &[&[1, 2, 3]], &[]);
         cluster.write(topic, &["first"]);
@@ -103,6 +106,34 @@ fn a_new_partition_does_not_wait_for_a_held_fetch() {
         cluster.move_partition(topic, &[2, 1, 3]);
         cluster.write(topic, &["second"]);
     }
+}
+
+#[test]
+fn idle_partitions_cost_a_leader_little_and_are_replicated_when_they_change() {
+    skip_unless_barnabas!();
+    let cluster = Cluster::start_three_brokers(&[PATIENT, LONG_POLLS].concat());
+    cluster.create_topic_on("busy", &[&[1, 2]], &[]);
+    let cost_of_writes = || {
+        cluster.write("busy", &["the follower has connected"]);
+        let (pid, mut client) = (cluster.node(1).process().pid(), cluster.connect(1));
+        let before = cpu_time(pid).unwrap();
+        for _ in 0..2000 {
+            client.produce("busy", -1, &[b"value"]);
+        }
+        cpu_time(pid).unwrap() - before
+    };
+    let alone = cost_of_writes();
+    cluster.create_topic_on("idle", &[&[1, 2][..]; 1000], &[]);
+    cluster.write("idle", &["a"]);
+
+    // Each change of the idle partition follows a time in which fetches have skipped it.
+    let first = cost_of_writes();
+    assert_eq!(cluster.connect(1).produce("idle", -1, &[b"b"]), 1);
+    let second = cost_of_writes();
+    assert_eq!(delete_records(&mut cluster.connect(1), "idle", 1), (0, 1));
+    let beside_idle = first.min(second);
+    println!("{alone:?} alone, {beside_idle:?} beside idle partitions");
+    assert!(beside_idle < 6 * alone);
 }
 
 /// Makes a node serve metrics, and returns their port.

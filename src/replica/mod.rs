@@ -66,7 +66,7 @@ mod startup;
 mod throttler;
 mod truncation;
 mod verify;
-mod wait_list;
+pub(crate) mod wait_list;
 mod withdrawal;
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::Waker;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -18,7 +19,13 @@ pub(crate) struct WaitList {
 #[derive(Debug, Default)]
 struct RegisteredWaiters {
     next_key: u64,
-    wakers: BTreeMap<u64, Arc<Notify>>,
+    wakers: BTreeMap<u64, Waiter>,
+}
+
+#[derive(Debug)]
+enum Waiter {
+    Repeated(Arc<Notify>),
+    Once(Waker),
 }
 
 /// A registration in a wait list, which ends when it is dropped.
@@ -31,10 +38,19 @@ pub(crate) struct WaitRegistration {
 impl WaitList {
     /// Registers `waker`, which is notified at every change from now on.
     pub(crate) fn register(self: &Arc<Self>, waker: &Arc<Notify>) -> WaitRegistration {
+        self.insert(Waiter::Repeated(waker.clone()))
+    }
+
+    /// Registers `waker` for the next change only, so that a forgotten one costs later changes nothing.
+    pub(crate) fn register_once(self: &Arc<Self>, waker: Waker) -> WaitRegistration {
+        self.insert(Waiter::Once(waker))
+    }
+
+    fn insert(self: &Arc<Self>, waiter: Waiter) -> WaitRegistration {
         let mut waiting = self.waiting.lock();
         let key = waiting.next_key;
         waiting.next_key += 1;
-        waiting.wakers.insert(key, waker.clone());
+        waiting.wakers.insert(key, waiter);
         self.count.store(waiting.wakers.len(), Ordering::SeqCst);
         WaitRegistration {
             list: self.clone(),
@@ -46,9 +62,15 @@ impl WaitList {
         if self.count.load(Ordering::SeqCst) == 0 {
             return;
         }
-        for waker in self.waiting.lock().wakers.values() {
-            waker.notify_one();
-        }
+        let mut waiting = self.waiting.lock();
+        waiting.wakers.retain(|_, waiter| {
+            match waiter {
+                Waiter::Repeated(waker) => waker.notify_one(),
+                Waiter::Once(waker) => waker.wake_by_ref(),
+            }
+            matches!(waiter, Waiter::Repeated(_))
+        });
+        self.count.store(waiting.wakers.len(), Ordering::SeqCst);
     }
 }
 

@@ -17,6 +17,7 @@ mod response;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::OptionFuture;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
 use tokio::sync::Notify;
 
@@ -175,7 +176,7 @@ pub(super) async fn fetch(
 impl PendingFetch {
     /// Reads again whenever a partition changes, until there are enough bytes or the time is over.
     /// A follower also gets a new log start offset at once, because DeleteRecords waits for it.
-    async fn wait_for_records(self, log_starts: i64) -> FetchResponseFrame {
+    async fn wait_for_records(mut self, log_starts: i64) -> FetchResponseFrame {
         let deadline = self.deadline();
         let waker = Arc::new(Notify::new());
         let partitions = self.partitions.iter();
@@ -185,6 +186,7 @@ impl PendingFetch {
             false => replica.waiters().register(&waker),
         });
         let _registrations: Vec<_> = waiting.collect();
+        let parked = self.session_use.parked_changes();
         let mut late = false;
         loop {
             // The waker is registered before this read, so that no append in between is missed.
@@ -197,6 +199,12 @@ impl PendingFetch {
             }
             tokio::select! {
                 biased;
+                Some(()) = OptionFuture::from(parked.as_ref().map(|it| it.wait_for_any())) => {
+                    let changed = self.session_use.unpark_changed();
+                    self.partitions.extend(partitions::resolve_partitions(&self.ctx, self.client, changed));
+                    // The waker is not registered with these partitions, so the wait ends here.
+                    late = true;
+                }
                 () = waker.notified() => {}
                 () = clock::sleep_until(deadline) => late = true,
                 () = self.ctx.node.shutdown.stopped() => late = true,
@@ -213,7 +221,8 @@ impl PendingFetch {
     fn can_respond(&self, results: &[PartitionResult]) -> bool {
         self.max_wait_ms <= 0
             || has_min_bytes(results, self.limits.min_bytes)
-            || self.partitions.iter().all(ResolvedPartition::is_refused)
+            || (self.partitions.iter().all(ResolvedPartition::is_refused)
+                && self.session_use.parked_changes().is_none())
             || results.iter().any(|outcome| outcome.must_respond)
     }
 

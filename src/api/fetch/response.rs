@@ -43,7 +43,7 @@ pub(super) fn build_response(
         SessionUse::Sessionless => NO_SESSION,
         SessionUse::New => open_session(ctx, &read, is_follower),
         SessionUse::Existing { session, epoch } => {
-            match continue_session(session, *epoch, &mut read) {
+            match continue_session(session, *epoch, &mut read, is_follower) {
                 Ok(id) => id,
                 Err(refused) => return refused,
             }
@@ -83,6 +83,7 @@ fn continue_session(
     session: &Arc<Mutex<FetchSession>>,
     epoch: i32,
     read: &mut Vec<(ResolvedPartition, PartitionResult)>,
+    is_follower: bool,
 ) -> Result<i32, FetchResponseFrame> {
     let mut session = session.lock();
     if !session.is_latest_request(epoch) {
@@ -90,9 +91,18 @@ fn continue_session(
         refused.response.session_id = session.id();
         return Err(refused);
     }
+    // Without records, requests are so rare that each reads all partitions anyway.
+    let parks = is_follower && read.iter().any(|(_, outcome)| outcome.record_bytes() > 0);
     read.retain(|(partition, outcome)| {
         let key = &partition.requested.key;
-        session.must_send(key, &outcome.data, outcome.record_bytes())
+        let is_sent = session.must_send(key, &outcome.data, outcome.record_bytes());
+        if parks
+            && !is_sent
+            && let Ok(replica) = &partition.replica
+        {
+            session.park_if_idle(key, replica);
+        }
+        is_sent
     });
     Ok(session.id())
 }

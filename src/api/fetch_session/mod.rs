@@ -6,6 +6,7 @@
 //! session is evicted only when a new one needs its slot (org.apache.kafka.server.FetchSession,
 //! FetchManager).
 
+mod parked;
 pub(super) mod requested;
 
 use std::collections::{BTreeMap, HashMap};
@@ -19,6 +20,8 @@ use parking_lot::Mutex;
 use crate::metadata::image::MetadataImage;
 use crate::os::random;
 use crate::protocol::error::ErrorCode;
+use crate::replica::partition::Partition;
+use parked::{Parked, ParkedChanges};
 use requested::{PartitionKey, RequestedPartition};
 
 /// An unused session may be evicted after this time. A session in use may be evicted once it is
@@ -69,6 +72,8 @@ pub(super) struct FetchSession {
     positions: HashMap<PartitionKey, u64>,
     /// The partitions in reading order; one that returned records moves to the end.
     partitions: BTreeMap<u64, CachedPartition>,
+    /// The rest of the partitions, which requests skip.
+    parked: Parked<CachedPartition>,
     next_position: u64,
 }
 
@@ -112,6 +117,26 @@ impl SessionUse {
     pub(super) fn is_existing(&self) -> bool {
         matches!(self, Self::Existing { .. })
     }
+
+    /// The changes of the partitions that the request skips; `None` if it reads all.
+    pub(super) fn parked_changes(&self) -> Option<Arc<ParkedChanges>> {
+        match self {
+            Self::Existing { session, .. } => session.lock().parked.changes(),
+            Self::Sessionless | Self::New => None,
+        }
+    }
+
+    /// Returns the skipped partitions that have changed, which the request must read too.
+    pub(super) fn unpark_changed(&self) -> Vec<RequestedPartition> {
+        let Self::Existing { session, .. } = self else {
+            return Vec::new();
+        };
+        let mut session = session.lock();
+        let changed = session.parked.take_changed();
+        let requested = changed.iter().map(|(_, it)| it.requested.clone()).collect();
+        session.partitions.extend(changed);
+        requested
+    }
 }
 
 impl FetchSessionCache {
@@ -147,13 +172,17 @@ impl FetchSessionCache {
         open.check_request(epoch, uses_topic_ids)?;
         let forgotten = requested::forgotten_partitions(request, uses_topic_ids);
         open.update_partitions(&partitions, forgotten);
-        if open.partitions.is_empty() {
+        if open.positions.is_empty() {
             self.sessions.lock().remove(&id);
             return Ok(FetchContext::new(partitions, SessionUse::Sessionless));
         }
         open.epoch = next_epoch(epoch);
+        // A partition is then recorded nearly as often as if the follower's requests were all held.
+        let interval = Duration::from_millis(request.max_wait_ms.try_into().unwrap_or(0)) / 2;
+        let due = open.parked.take_due(interval, now);
+        open.partitions.extend(due);
         let partitions = open.requested_partitions(image);
-        self.record_session_use(id, partitions.len(), now);
+        self.record_session_use(id, open.positions.len(), now);
         drop(open);
         let session_use = SessionUse::Existing { session, epoch };
         Ok(FetchContext::new(partitions, session_use))
@@ -197,6 +226,7 @@ impl FetchSessionCache {
             uses_topic_ids: by_id,
             positions: HashMap::new(),
             partitions: BTreeMap::new(),
+            parked: Parked::new(now),
             next_position: 0,
         };
         for (requested, data) in partitions {
@@ -264,6 +294,8 @@ impl FetchSession {
     ) {
         for requested in requested {
             let position = self.positions.get(&requested.key);
+            self.partitions
+                .extend(position.and_then(|at| self.parked.take(*at)));
             match position.and_then(|position| self.partitions.get_mut(position)) {
                 Some(cached) => cached.requested.position = requested.position,
                 None => self.append(CachedPartition {
@@ -276,6 +308,7 @@ impl FetchSession {
         for key in forgotten {
             if let Some(position) = self.positions.remove(&key) {
                 self.partitions.remove(&position);
+                self.parked.take(position);
             }
         }
     }
@@ -294,6 +327,28 @@ impl FetchSession {
             partition.requested.clone()
         });
         all.collect()
+    }
+
+    /// Lets later requests of a follower skip a partition, if all its records are fetched and committed.
+    pub(super) fn park_if_idle(&mut self, key: &PartitionKey, replica: &Partition) {
+        let position = self.positions.get(key);
+        let Some((position, cached)) = position.and_then(|at| self.partitions.remove_entry(at))
+        else {
+            return;
+        };
+        let fetched = cached.requested.position;
+        let sent = (cached.log_start_offset, cached.high_watermark);
+        // The check follows the registration, so that no change in between is missed.
+        self.parked
+            .insert(position, cached, replica.log_end_waiters());
+        let log = replica.reader();
+        let (start, end) = (log.log_start_offset(), log.log_end_offset());
+        let is_idle = sent == (start, end)
+            && fetched.fetch_offset == end
+            && replica.check_leader(fetched.current_leader_epoch).is_ok();
+        if !is_idle {
+            self.partitions.extend(self.parked.take(position));
+        }
     }
 
     /// Returns whether a partition has changed and must be in the response, and stores its offsets.
