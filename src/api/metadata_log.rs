@@ -227,11 +227,11 @@ pub(super) async fn voter_message(
         .await;
     let content = response.map_err(|reason| {
         // The sender repeats its request on the same connection, and logs each new reason itself.
-        if is_first {
+        if is_first || reason.is_fault() {
             let (listener, peer) = (&ctx.session.listener, ctx.session.peer);
             tracing::warn!(%listener, %peer, %reason, "the request of a controller is refused");
         }
-        Refusal::new(ErrorCode::InvalidRequest, reason.to_string())
+        Refusal::new(ErrorCode::InvalidRequest, reason.message_for_sender())
     })?;
     Ok(VoterMessageResponse {
         error_code: 0,

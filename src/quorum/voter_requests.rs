@@ -45,6 +45,21 @@ pub(crate) enum RejectedRequest {
     Fault(#[from] Fault),
 }
 
+impl RejectedRequest {
+    /// Whether the request failed while it was stored.
+    pub(crate) fn is_fault(&self) -> bool {
+        matches!(self, Self::Fault(_))
+    }
+
+    /// The text of the response. Faults name local files, which belong in the log of this node.
+    pub(crate) fn message_for_sender(&self) -> String {
+        match self.is_fault() {
+            true => "the receiver cannot store the request; its log has the cause".to_owned(),
+            false => self.to_string(),
+        }
+    }
+}
+
 /// A request on its way to the quorum's thread.
 pub(super) struct QueuedRequest {
     pub(super) message: Bytes,
