@@ -7,10 +7,11 @@ use std::sync::atomic::Ordering;
 use tracing::{error, info, warn};
 
 use super::config;
+use super::gaps::LeaderCandidates;
 use super::manager::ReplicaManager;
 use super::metadata_updates::assigned_dir;
 use super::recovery_progress::RecoveryProgressLog;
-use crate::base::{NodeId, TopicId, TopicPartition};
+use crate::base::{TopicId, TopicPartition};
 use crate::log::dirs::log_dir::{LogDir, PartitionDir};
 use crate::log::dirs::{LoadOptions, LogHandle};
 use crate::log::fault::Fault;
@@ -68,27 +69,17 @@ impl ReplicaManager {
         info!(logs = self.dirs.logs().len(), ?took, "the logs are open");
     }
 
-    /// A follower never fetches what is missing before its log end, so its log must end at a gap.
-    /// That is safe if another replica has all committed records.
     fn gap_policy(&self, image: &MetadataImage, name: &TopicPartition) -> GapPolicy {
         let Some((_, partition)) = find_registration(image, name) else {
             return GapPolicy::Keep;
         };
-        let has_only_others =
-            |replicas: &[NodeId]| !replicas.is_empty() && !replicas.contains(&self.node);
-        // Without a leader, this replica is elected after all if the eligible ones have crashed too.
-        // A compacted log, whose gaps are usually harmless, must then still have its records.
-        let is_compacted = || {
-            config::partition_config(&self.options, image, &name.topic)
-                .log
-                .compact
+        let config = config::partition_config(&self.options, image, &name.topic);
+        let candidates = LeaderCandidates {
+            isr: &partition.isr,
+            elr: &partition.elr,
+            last_known: &partition.last_known_elr,
         };
-        match has_only_others(&partition.isr)
-            || (has_only_others(&partition.elr) && !is_compacted())
-        {
-            true => GapPolicy::Truncate,
-            false => GapPolicy::Keep,
-        }
+        candidates.gap_policy(self.node, config.log.compact)
     }
 
     fn set_aside_stray_logs(&self, image: &MetadataImage) {
