@@ -227,7 +227,7 @@ pub(super) async fn voter_message(
         .await;
     let content = response.map_err(|reason| {
         // The sender repeats its request on the same connection, and logs each new reason itself.
-        if is_first || reason.is_fault() {
+        if is_first {
             let (listener, peer) = (&ctx.session.listener, ctx.session.peer);
             tracing::warn!(%listener, %peer, %reason, "the request of a controller is refused");
         }

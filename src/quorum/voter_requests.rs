@@ -46,14 +46,9 @@ pub(crate) enum RejectedRequest {
 }
 
 impl RejectedRequest {
-    /// Whether the request failed while it was stored.
-    pub(crate) fn is_fault(&self) -> bool {
-        matches!(self, Self::Fault(_))
-    }
-
     /// The text of the response. Faults name local files, which belong in the log of this node.
     pub(crate) fn message_for_sender(&self) -> String {
-        match self.is_fault() {
+        match matches!(self, Self::Fault(_)) {
             true => "the receiver cannot store the request; its log has the cause".to_owned(),
             false => self.to_string(),
         }
@@ -77,8 +72,15 @@ pub(super) struct VoterRequests<'a> {
 
 impl VoterRequests<'_> {
     pub(super) async fn serve(&self, mut queue: mpsc::Receiver<QueuedRequest>) {
+        let mut last_fault = None;
         while let Some(request) = queue.recv().await {
             let response = self.execute(&request.message, request.connection).await;
+            // The sender repeats its request many times a second.
+            if let Err(RejectedRequest::Fault(fault)) = &response
+                && last_fault.replace(fault.to_string()) != last_fault
+            {
+                warn!(%fault, "the request of a controller cannot be stored");
+            }
             // Sending fails if the connection has ended meanwhile.
             let _ = request.response.send(response);
         }
