@@ -13,7 +13,9 @@ use super::cluster::{Cluster, REPLICATION_FACTOR, SimNode};
 use super::{PARTITIONS, TOPIC, USED_PARTITIONS, committed_reader, consumer};
 use crate::metadata::names::is_internal_topic;
 use crate::os::disk::Disk;
-use crate::protocol::records::batch::Batches;
+use crate::protocol::records::batch::{Batch, Batches};
+use crate::protocol::records::control::ControlRecord;
+use crate::protocol::records::record::Records;
 
 /// The leader and the replicas of each partition, by the name of its directory.
 type Assignments = BTreeMap<String, (i32, Vec<i32>)>;
@@ -59,6 +61,15 @@ pub(super) async fn run(mut client: Client) {
             .unwrap_or(0);
         let (last, _) = stored_log(cluster.node(*leader), &name).pop_last().unwrap();
         check_replicas(cluster, &name, replicas, start..last + 1);
+        if is_internal_topic(topic) {
+            let values = |id: &i32| last_committed_values(&stored_log(cluster.node(*id), &name));
+            for replica in replicas {
+                assert!(
+                    values(replica) == values(leader),
+                    "logs differ: the values of {name} on nodes {leader} and {replica}"
+                );
+            }
+        }
     }
     check_metadata_logs(cluster, committed);
 }
@@ -141,6 +152,41 @@ fn check_replicas(cluster: &Cluster, name: &str, replicas: &[i32], offsets: Rang
             );
         }
     }
+}
+
+/// What compaction must keep of a log: the offset and the value of each key's last committed record.
+fn last_committed_values(log: &StoredLog) -> BTreeMap<Vec<u8>, (i64, Option<Vec<u8>>)> {
+    let (mut values, mut next_marker_commits) = (BTreeMap::new(), BTreeMap::new());
+    for bytes in log.values().rev() {
+        let batch = Batch::parse(bytes).unwrap();
+        let (header, records) = (
+            &batch.header,
+            Records::decompress(&batch, u64::MAX).unwrap(),
+        );
+        let records: Vec<_> = records.iter().map(Result::unwrap).collect();
+        for record in records.iter().rev() {
+            let key = record.key.unwrap();
+            if header.is_control() {
+                let marker = ControlRecord::read(key, record.value.unwrap()).unwrap();
+                let commits = matches!(
+                    marker,
+                    ControlRecord::EndTransaction {
+                        committed: true,
+                        ..
+                    }
+                );
+                next_marker_commits.insert(header.producer_id, commits);
+            } else if !header.is_transactional()
+                || next_marker_commits.get(&header.producer_id) == Some(&true)
+            {
+                let offset = header.base_offset + i64::from(record.offset_delta);
+                values
+                    .entry(key.to_vec())
+                    .or_insert_with(|| (offset, record.value.map(<[u8]>::to_vec)));
+            }
+        }
+    }
+    values
 }
 
 /// Compares the committed batches that the voters have not yet replaced with snapshots.
