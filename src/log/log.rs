@@ -161,9 +161,10 @@ impl Log {
         self.shared.log_start()
     }
 
-    /// The offset below which all records are durable.
+    /// The offset below which all records are durable and none is missing.
     pub(crate) fn recovery_point(&self) -> i64 {
-        self.flush.recovery_point()
+        let gap = self.shared.unverified_gap.lock().unwrap_or(i64::MAX);
+        self.flush.recovery_point().min(gap)
     }
 
     /// The producers that have records in this log, for DescribeProducers.

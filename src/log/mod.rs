@@ -14,6 +14,7 @@
 //! - [`active_segment`], [`flush_state`], [`resume_points`]: what its files do not contain
 //! - [`segment`], [`index`]: the files that a log consists of
 //! - [`recovery`]: opens a log, after an orderly stop or a crash
+//! - [`gaps`]: missing offsets that a power loss may have caused
 //! - [`rebuild_producers`]: restores the state of producers from snapshots and batches
 //! - [`clean`]: compaction, which keeps the newest record of each key
 //!
@@ -34,6 +35,7 @@ pub(crate) mod fault;
 pub(crate) mod file_cache;
 mod flush;
 pub(crate) mod flush_state;
+mod gaps;
 pub(crate) mod index;
 pub(crate) mod layout;
 pub(crate) mod leader_epochs;

@@ -73,7 +73,6 @@ pub(crate) fn unpack(archive: &[u8], into: &Path) {
 /// The default parameters for opening a test log.
 pub(crate) fn opening(dir: &Path, config: LogConfig) -> LogOpenOptions {
     LogOpenOptions {
-        gaps: recovery::GapPolicy::Keep,
         partition: TopicPartition::new("t", 0),
         dir: dir.to_owned(),
         cache: FileCache::new(Disk, 16),

@@ -61,6 +61,7 @@ impl Log {
         self.shared
             .set_log_start(self.log_start_offset().min(offset));
         self.active_state = ActiveSegmentState::new(&self.config(), now_ms);
+        self.forget_gap_from(offset);
         self.update_after_truncation(offset, now_ms)?;
         Ok(deleted_files)
     }
@@ -91,6 +92,7 @@ impl Log {
         self.active_segment().preallocate(&config)?;
         self.cache.disk().sync_dir(&self.dir).with_path(&self.dir)?;
         self.is_dir_durable = is_settled;
+        self.forget_gap_from(0);
         self.store_epochs(LeaderEpochs::default())?;
         self.update_after_truncation(offset, now_ms)?;
         Ok(deleted_files)

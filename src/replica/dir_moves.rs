@@ -190,7 +190,7 @@ impl ReplicaManager {
         let to = future_log.dir.path().display().to_string();
         info!(partition = %partition.name, to, "resuming the move of the replica to another log directory");
         let (log, now_ms) = (partition.reader(), clock::wall_ms());
-        let checked = future_log.log.lock().restart_copy_if_diverged(log, now_ms);
+        let checked = future_log.log.lock().resume_copy(log, now_ms);
         if let Err(fault) = checked {
             return self.take_dir_offline(&future_log.dir, fault);
         }

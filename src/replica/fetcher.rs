@@ -144,7 +144,11 @@ impl Fetcher {
             let Some(position) = partition.follower_position(epoch) else {
                 continue;
             };
-            let truncation = Truncation::before_first_fetch(&position, partition.high_watermark());
+            let (committed, gap) = (
+                partition.high_watermark(),
+                partition.reader().unverified_gap(),
+            );
+            let truncation = Truncation::before_first_fetch(&position, committed, gap);
             let followed = Followed {
                 partition,
                 position,

@@ -48,7 +48,6 @@ mod fetch_state;
 mod fetcher;
 mod follower_append;
 pub(crate) mod follower_progress;
-mod gaps;
 mod isr;
 mod leadership;
 mod log_cleaner;

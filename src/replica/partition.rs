@@ -346,7 +346,10 @@ impl Partition {
         let mut log = self.log.lock();
         let end = log.log_end_offset();
         let started = match new.leader == self.local_node && !self.is_offline() {
-            true => log.start_leader_epoch(new.leader_epoch, end),
+            true => {
+                log.accept_gap();
+                log.start_leader_epoch(new.leader_epoch, end)
+            }
             false => Ok(()),
         };
         self.handle_event(|it, end| it.apply_metadata(new, brokers, end, clock::now()));

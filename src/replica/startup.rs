@@ -7,7 +7,6 @@ use std::sync::atomic::Ordering;
 use tracing::{error, info, warn};
 
 use super::config;
-use super::gaps::LeaderCandidates;
 use super::manager::ReplicaManager;
 use super::metadata_updates::assigned_dir;
 use super::recovery_progress::RecoveryProgressLog;
@@ -15,7 +14,7 @@ use crate::base::{TopicId, TopicPartition};
 use crate::log::dirs::log_dir::{LogDir, PartitionDir};
 use crate::log::dirs::{LoadOptions, LogHandle};
 use crate::log::fault::Fault;
-use crate::log::recovery::{GapPolicy, RecoveryProgress};
+use crate::log::recovery::RecoveryProgress;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::topics::{self, Topic};
 use crate::os::clock;
@@ -39,7 +38,6 @@ impl ReplicaManager {
             .num_recovery_threads_per_data_dir;
         let loaded = self.dirs.load(&LoadOptions {
             config_of: &log_config,
-            gap_policy_of: &|name| self.gap_policy(image, name),
             threads_per_dir: usize::try_from(threads).unwrap_or(1),
             now_ms: clock::wall_ms(),
             progress: &progress,
@@ -67,19 +65,6 @@ impl ReplicaManager {
         self.is_loaded.store(true, Ordering::Release);
         let took = clock::now().duration_since(started);
         info!(logs = self.dirs.logs().len(), ?took, "the logs are open");
-    }
-
-    fn gap_policy(&self, image: &MetadataImage, name: &TopicPartition) -> GapPolicy {
-        let Some((_, partition)) = find_registration(image, name) else {
-            return GapPolicy::Keep;
-        };
-        let config = config::partition_config(&self.options, image, &name.topic);
-        let candidates = LeaderCandidates {
-            isr: &partition.isr,
-            elr: &partition.elr,
-            last_known: &partition.last_known_elr,
-        };
-        candidates.gap_policy(self.node, config.log.compact)
     }
 
     fn set_aside_stray_logs(&self, image: &MetadataImage) {

@@ -45,7 +45,7 @@ impl ReplicaManager {
             partition.mark_offline();
         }
         results.push((partition.dir(), truncated));
-        let has_lost_commits = partition.after_truncation(position);
+        let has_lost_commits = partition.after_truncation(position, truncation);
         drop((copy, log));
         if let (Some(failed_move), Err(_)) = (&*current_move, &results[0].1) {
             failed_move.mark_ended();
@@ -90,7 +90,9 @@ impl Partition {
         let (point, start) = (log.recovery_point(), log.log_start_offset());
         let now_ms = clock::wall_ms();
         let deleted_files = match truncation {
-            Truncation::To(offset) => log.truncate_to(log.batch_start_at(offset)?, now_ms)?,
+            Truncation::To(offset) | Truncation::AtGap(offset) => {
+                log.truncate_to(log.batch_start_at(offset)?, now_ms)?
+            }
             Truncation::RestartAt(offset) => log.truncate_fully_and_start_at(offset, now_ms)?,
         };
         if !deleted_files.is_empty() {
@@ -100,7 +102,7 @@ impl Partition {
     }
 
     /// Returns whether committed records were removed.
-    fn after_truncation(&self, before: &FollowerPosition) -> bool {
+    fn after_truncation(&self, before: &FollowerPosition, truncation: Truncation) -> bool {
         let offsets = self.offsets();
         let (from, to) = (before.log_end_offset, offsets.log_end_offset);
         let required_flush = &self.durability.required_end_offset;
@@ -109,7 +111,9 @@ impl Partition {
         self.wake_all();
         self.queue_for_cleanup();
         let high_watermark = offsets.high_watermark;
-        if to < high_watermark {
+        if matches!(truncation, Truncation::AtGap(_)) {
+            info!(partition = %self.name, from, to, "truncated the log at a gap that a power loss may have left");
+        } else if to < high_watermark {
             warn!(partition = %self.name, from, to, high_watermark, "truncated committed records, which the leader does not have");
         } else if to < from {
             info!(partition = %self.name, from, to, "truncated records that the leader does not have");

@@ -132,7 +132,7 @@ impl LogReader {
         };
         let offsets = LogOffsets {
             log_start: self.log_start_offset(),
-            last_stable,
+            last_stable: last_stable.min(self.unverified_gap().unwrap_or(i64::MAX)),
             active_base: active.base_offset,
             log_end: self.log_end_offset(),
             cleaner_offset: cleaned_to,

@@ -18,7 +18,6 @@ use crate::base::TopicPartition;
 use crate::log::config::LogConfig;
 use crate::log::fault::Fault;
 use crate::log::log::Log;
-use crate::log::recovery::GapPolicy;
 
 /// The result of moving a log to another directory.
 #[derive(Debug)]
@@ -57,7 +56,7 @@ impl LogDirs {
         config: Arc<LogConfig>,
         now_ms: i64,
     ) -> Result<LogHandle, Fault> {
-        let log = dir.open_log(partition_dir, config, GapPolicy::Keep, now_ms, &mut |_| ())?;
+        let log = dir.open_log(partition_dir, config, now_ms, &mut |_| ())?;
         let topic_id = partition_dir.topic_id;
         Ok(LogHandle::register(log, dir, topic_id, &self.futures))
     }

@@ -19,7 +19,7 @@ use crate::log::layout::{
 };
 use crate::log::log::Log;
 use crate::log::read::WeakLogReader;
-use crate::log::recovery::{self, GapPolicy, LogOpenOptions, RecoveryProgress};
+use crate::log::recovery::{self, LogOpenOptions, RecoveryProgress};
 use crate::os::disk::{Disk, DiskSpace, FileLock};
 use crate::os::random;
 
@@ -329,7 +329,6 @@ impl LogDir {
         &self,
         partition_dir: &PartitionDir,
         config: Arc<LogConfig>,
-        gaps: GapPolicy,
         now_ms: i64,
         progress: &mut dyn FnMut(RecoveryProgress),
     ) -> Result<Log, Fault> {
@@ -337,15 +336,19 @@ impl LogDir {
         // After a crash, the checkpoints may belong to the previous replica in this log directory.
         let is_sure = is_clean || !partition_dir.is_future;
         let offsets = Some(self.previous_offsets(&partition_dir.partition)).filter(|_| is_sure);
+        let name = &partition_dir.partition;
+        let has_point = self.previous.lock().recovery_points.contains_key(name);
         let open = LogOpenOptions {
             partition: partition_dir.partition.clone(),
             dir: partition_dir.path.clone(),
             cache: Arc::clone(&self.cache),
             config,
             had_clean_shutdown: is_clean,
-            recovery_point: offsets.map_or(0, |offsets| offsets.recovery_point),
+            recovery_point: match is_clean && !has_point {
+                true => i64::MAX,
+                false => offsets.map_or(0, |offsets| offsets.recovery_point),
+            },
             log_start_offset: offsets.map_or(0, |offsets| offsets.log_start),
-            gaps,
             now_ms,
         };
         recovery::open(open, progress)
@@ -370,7 +373,6 @@ impl LogDir {
         LogOpenOptions {
             partition: new.partition.clone(),
             dir,
-            gaps: GapPolicy::Keep,
             cache: Arc::clone(&self.cache),
             config: Arc::clone(new.config),
             had_clean_shutdown: true,

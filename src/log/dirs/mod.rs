@@ -25,7 +25,7 @@ use super::fault::Fault;
 use super::file_cache::FileCache;
 use super::log::Log;
 use super::read::LogReader;
-use super::recovery::{GapPolicy, RecoveryProgress};
+use super::recovery::RecoveryProgress;
 use crate::base::{DirectoryId, TopicId, TopicPartition};
 use crate::log::checkpoint::{HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
 use crate::os::disk::Disk;
@@ -91,7 +91,6 @@ pub(crate) enum CreateLogError {
 /// The options for loading all logs at the start.
 pub(crate) struct LoadOptions<'a> {
     pub(crate) config_of: &'a (dyn Fn(&TopicPartition) -> Arc<LogConfig> + Sync),
-    pub(crate) gap_policy_of: &'a (dyn Fn(&TopicPartition) -> GapPolicy + Sync),
     pub(crate) threads_per_dir: usize,
     pub(crate) now_ms: i64,
     /// Called with the progress of log recovery, from several threads.
@@ -247,9 +246,8 @@ impl LogDirs {
         options: &LoadOptions<'_>,
     ) -> Result<Option<LogHandle>, Fault> {
         let config = (options.config_of)(&partition_dir.partition);
-        let gaps = (options.gap_policy_of)(&partition_dir.partition);
         let mut progress = |progress| (options.progress)(&partition_dir.partition, progress);
-        let log = match dir.open_log(partition_dir, config, gaps, options.now_ms, &mut progress) {
+        let log = match dir.open_log(partition_dir, config, options.now_ms, &mut progress) {
             Ok(log) => log,
             Err(fault) if fault.is_corruption() => {
                 self.report_damaged(dir, partition_dir, &fault);
@@ -640,7 +638,6 @@ mod tests {
         assert!(!dirs.has_offline());
         let loaded = dirs.load(&LoadOptions {
             config_of: &|_| Arc::default(),
-            gap_policy_of: &|_| GapPolicy::Keep,
             threads_per_dir: 2,
             now_ms: NOW,
             progress: &|_, _| (),

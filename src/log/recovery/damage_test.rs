@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::base::LeaderEpoch;
 use crate::log::log::Log;
 use crate::log::read::{LogReader, ReadRange};
-use crate::log::recovery::{self, GapPolicy};
+use crate::log::recovery;
 use crate::log::testkit::*;
 use crate::os::disk::{Disk, OpenMode, TempDir};
 use crate::protocol::records::batch::Batches;
@@ -60,27 +60,52 @@ fn write_byte(path: &Path, at: usize, byte: u8) {
     file.write_all_at(&[byte], at as u64).unwrap();
 }
 
+/// Recovers a log whose first segment has lost all batches from offset 2 on.
+fn log_with_gap(dir: &TempDir, recovery_point: i64) -> Log {
+    let (_, batches) = closed_log(dir);
+    write_file(&files(dir.path(), ".log")[0], &batches[&0]);
+    reopen(dir.path(), small_segments(), false, recovery_point)
+}
+
 #[test]
-fn a_replica_ends_at_a_segment_that_has_lost_whole_batches() {
-    for (gaps, recovery_point, expected_end) in [
-        (GapPolicy::Truncate, 0, 2),
-        (GapPolicy::Truncate, 2, 2),
-        // Only compaction removes batches below the recovery point.
-        (GapPolicy::Truncate, 4, 80),
-        (GapPolicy::Keep, 0, 80),
-    ] {
-        let dir = TempDir::new();
-        let (_, batches) = closed_log(&dir);
-        write_file(&files(dir.path(), ".log")[0], &batches[&0]);
-        let mut options = opening(dir.path(), small_segments());
-        (options.gaps, options.recovery_point) = (gaps, recovery_point);
-        let log = recovery::open(options, &mut |_| ()).unwrap();
-        assert_eq!(
-            log.log_end_offset(),
-            expected_end,
-            "{gaps:?} from {recovery_point}"
-        );
+fn only_gaps_above_the_recovery_point_are_unverified() {
+    for (recovery_point, gap) in [(0, Some(2)), (2, Some(2)), (4, None)] {
+        let log = log_with_gap(&TempDir::new(), recovery_point).reader();
+        assert_eq!((log.unverified_gap(), log.log_end_offset()), (gap, 80));
     }
+}
+
+#[test]
+fn a_gap_stays_unverified_over_restarts_until_it_is_accepted_or_truncated() {
+    for (is_clean, end) in [(true, 80), (true, 2), (false, 80), (false, 2)] {
+        let dir = TempDir::new();
+        let restart = |mut log: Log| {
+            log.close().unwrap();
+            reopen(dir.path(), small_segments(), is_clean, log.recovery_point())
+        };
+        let mut log = restart(restart(log_with_gap(&dir, 0)));
+        assert_eq!(log.reader().unverified_gap(), Some(2));
+        let cleanable = log.reader().cleanable_range(80, None, 0).unwrap();
+        assert_eq!(cleanable.dirty_bytes, 0);
+        match end {
+            80 => log.accept_gap(),
+            _ => log.truncate_to(end, 0).unwrap().remove().unwrap(),
+        }
+        assert_eq!(log.reader().unverified_gap(), None);
+        let log = restart(log).reader();
+        assert_eq!((log.unverified_gap(), log.log_end_offset()), (None, end));
+    }
+}
+
+#[test]
+fn a_copy_in_another_directory_fills_its_gap() {
+    let dirs = [TempDir::new(), TempDir::new()];
+    let (end, batches) = closed_log(&dirs[0]);
+    let original = open_clean(&dirs[0], end).reader();
+    let mut copy = log_with_gap(&dirs[1], 0);
+    copy.resume_copy(&original, 0).unwrap();
+    while copy.copy_from(&original, 1000, 0).unwrap() > 0 {}
+    assert_eq!(contents(&copy.reader()), batches);
 }
 
 #[test]

@@ -70,22 +70,11 @@ pub(crate) struct LogOpenOptions {
     pub(crate) config: Arc<LogConfig>,
     /// Whether the log directory was closed in order.
     pub(crate) had_clean_shutdown: bool,
-    /// The checkpointed recovery point; 0 if it is unknown.
+    /// The checkpointed recovery point. If it is unknown: 0 after a crash, otherwise `i64::MAX`.
     pub(crate) recovery_point: i64,
     /// The checkpointed log start offset; 0 if it is unknown.
     pub(crate) log_start_offset: i64,
-    pub(crate) gaps: GapPolicy,
     pub(crate) now_ms: i64,
-}
-
-/// What a recovery does if offsets above the recovery point are missing between two segments. Either
-/// compaction has removed them, or a power loss has cut the first segment between two batches.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum GapPolicy {
-    /// The later segments stay, because they may be the only copy of their records.
-    Keep,
-    /// The log ends before the gap, so that the replica fetches the rest again.
-    Truncate,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,6 +99,7 @@ pub(crate) fn open(
         true => i64::MAX,
         false => options.recovery_point,
     };
+    let point_of_stop = options.had_clean_shutdown.then_some(options.recovery_point);
     let (mut segments, mut reindexed) = open_segments(&options, &bases)?;
     for segment in &segments {
         if !segment.txn_index.is_plausible(segment.base_offset)? {
@@ -167,6 +157,9 @@ pub(crate) fn open(
     match recovered {
         Some(recovered) => recovered.apply_to(&mut log, &snapshots)?,
         None => load_producers_after_clean_shutdown(&options, &mut log, &snapshots)?,
+    }
+    if let Some(recovery_point) = point_of_stop {
+        log.restore_gap(recovery_point)?;
     }
     log.shared
         .set_first_open_txn_offset(log.producers.first_open_txn_offset());
@@ -432,6 +425,7 @@ struct RecoveredState {
     resume_point: Option<LogPosition>,
     /// Whether there was nothing to recover, so that nothing was changed.
     is_unchanged: bool,
+    unverified_gap: Option<i64>,
     log_end: i64,
 }
 
@@ -439,6 +433,7 @@ impl RecoveredState {
     /// Moves the result into the log.
     fn apply_to(self, log: &mut Log, snapshots: &BTreeSet<i64>) -> Result<(), Fault> {
         log.producers = self.producers;
+        *log.shared.unverified_gap.lock() = self.unverified_gap;
         if let Some(resume_point) = self.resume_point {
             log.flush.resume_points.add(resume_point);
         }
@@ -512,7 +507,7 @@ fn recover_segments(
         progress,
     };
     let mut keep = segments.len();
-    let mut written = Vec::new();
+    let (mut written, mut unverified_gap) = (Vec::new(), None);
     for (at, segment) in segments.iter().enumerate().skip(first) {
         if at > first {
             // An existing snapshot may describe records that the crash removed from an earlier
@@ -529,12 +524,13 @@ fn recover_segments(
         recovery.next_segment_offset = segments
             .get(at + 1)
             .map_or(i64::MAX, |next| next.base_offset);
-        let is_valid = recovery.recover_segment(segment, resumed.take())?;
-        let may_lack_batches = at + 1 < segments.len()
-            && (durable_offset..recovery.next_segment_offset).contains(&recovery.next_offset);
-        if !is_valid || (may_lack_batches && options.gaps == GapPolicy::Truncate) {
+        if !recovery.recover_segment(segment, resumed.take())? {
             keep = at + 1;
             break;
+        }
+        let unsynced = durable_offset..recovery.next_segment_offset;
+        if at + 1 < segments.len() && unsynced.contains(&recovery.next_offset) {
+            unverified_gap.get_or_insert(recovery.next_offset);
         }
     }
     let (producers, completed, log_end) =
@@ -548,6 +544,7 @@ fn recover_segments(
         completed,
         resume_point,
         is_unchanged,
+        unverified_gap,
         log_end: log_end.max(last.base_offset),
     })
 }
