@@ -145,6 +145,58 @@ impl Drop for SmallFileSystem {
     }
 }
 
+/// An ext4 file system on a loop device that can reject writes, which is unmounted when dropped.
+pub struct FailingDisk {
+    path: PathBuf,
+    /// Holds the sparse image. While it is full, writes to unused blocks fail during a sync.
+    backing: SmallFileSystem,
+}
+
+impl FailingDisk {
+    /// Returns `None` if the machine has no loop devices, as in most containers.
+    pub fn mount(path: &Path) -> Option<Self> {
+        fs::metadata("/dev/loop-control").ok()?;
+        fs::create_dir_all(path).unwrap();
+        let backing = SmallFileSystem::mount(&path.with_extension("image"), "64m");
+        let image = backing.0.join("ext4");
+        run_as_root(&["/usr/sbin/mkfs.ext4", "-qb4096", utf8(&image), "48M"]);
+        // The journal and the inodes stay writable: only free blocks become holes again.
+        run_as_root(&["fallocate", "-l", "48M", utf8(&image)]);
+        let path = path.to_owned();
+        let disk = Self { path, backing };
+        disk.attach();
+        run_as_root(&["chmod", "777", utf8(&disk.path)]);
+        Some(disk)
+    }
+
+    pub fn fail(&self) {
+        run_as_root(&["sync", "-f", utf8(&self.path)]);
+        run_as_root(&["/usr/sbin/fstrim", utf8(&self.path)]);
+        self.backing.fill();
+    }
+
+    pub fn repair(&self) {
+        self.backing.free();
+    }
+
+    /// Empties the page cache of the file system, as a reboot does.
+    pub fn remount(&self) {
+        run_as_root(&["umount", utf8(&self.path)]);
+        self.attach();
+    }
+
+    fn attach(&self) {
+        let (image, options) = (self.backing.0.join("ext4"), "loop,noinit_itable");
+        run_as_root(&["mount", "-o", options, utf8(&image), utf8(&self.path)]);
+    }
+}
+
+impl Drop for FailingDisk {
+    fn drop(&mut self) {
+        run_as_root(&["umount", "-l", utf8(&self.path)]);
+    }
+}
+
 /// Runs a command as root, with sudo if necessary.
 fn run_as_root(words: &[&str]) {
     let is_root = fs::metadata("/proc/self").unwrap().uid() == 0;

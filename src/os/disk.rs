@@ -439,7 +439,12 @@ impl File {
         if sim_disk::record_sync(&self.0)? {
             return Ok(());
         }
-        self.0.sync_data().map_err(sync_error)
+        self.0.sync_data().map_err(|error| {
+            // The kernel keeps the pages that it could not write, and never writes them again. The next
+            // process would take them for stored data and append behind a hole.
+            page_cache::evict(self);
+            sync_error(error)
+        })
     }
 }
 

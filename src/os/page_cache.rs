@@ -10,6 +10,8 @@ use std::os::fd::{AsFd, AsRawFd};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
+
 use super::disk::File;
 #[cfg(test)]
 use super::sim;
@@ -71,6 +73,12 @@ pub(crate) fn is_cached(file: &File, position: u64, len: usize) -> bool {
 pub(crate) fn is_cached_beyond_read_ahead(file: &File, end: u64) -> bool {
     let far = end.saturating_add(READ_AHEAD_BYTES);
     is_cached(file, far, 1) || file.len().is_ok_and(|len| len <= far)
+}
+
+/// Removes the pages of a file from the page cache, except those that are dirty or being sent.
+pub(super) fn evict(file: &File) {
+    // The call fails only for what is not a regular file.
+    let _ = posix_fadvise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
 }
 
 /// The number of pages that a range of a file touches.

@@ -65,8 +65,8 @@ impl Host {
             .plan_failure(Some((operations, failure)));
     }
 
-    /// Ends all failures of the disk. The data of failed syncs becomes durable, because a restarted
-    /// process cannot detect that it exists only in the page cache.
+    /// Ends all failures of the disk. The data of failed syncs becomes durable: a restarted process
+    /// can read only what has reached the disk, because a failed sync evicts the rest.
     pub(crate) fn repair_disk(&self) {
         self.disk_failure.set(None);
         let mut operations = self.operations.lock();

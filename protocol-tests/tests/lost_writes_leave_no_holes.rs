@@ -1,0 +1,134 @@
+//! Writes that never reach the disk, although later ones do. Apache Kafka does not look for such holes.
+
+use std::fs;
+
+use kafka_protocol::records::Record;
+use protocol_tests::cluster::{Cluster, QUICK_FAILOVER};
+use protocol_tests::log_dirs::{FailingDisk, utf8};
+use protocol_tests::topics::create_topic;
+use protocol_tests::wire::{Connection, encode_batch, produce, record};
+use protocol_tests::{Broker, skip_unless_barnabas};
+
+/// Two such values fill a segment of 1 MiB.
+static VALUE: [u8; 400_000] = [b'v'; 400_000];
+
+/// The offsets of all records that a consumer gets from a leader.
+fn readable_offsets(mut client: Connection) -> Vec<i64> {
+    let mut offsets = Vec::new();
+    loop {
+        let records = client.fetch("t", offsets.last().map_or(0, |last| last + 1));
+        if records.is_empty() {
+            return offsets;
+        }
+        offsets.extend(records.iter().map(|(offset, _)| offset));
+    }
+}
+
+/// Broker 1 was the last leader of a compacted partition, and has lost the second of four records.
+/// It runs again and waits for broker 2, which is eligible and stopped.
+fn cluster_after_a_power_loss() -> Cluster {
+    let rare_checkpoints = [("log.flush.offset.checkpoint.interval.ms", "600000")];
+    let mut cluster = Cluster::start_three_brokers(&[QUICK_FAILOVER, &rare_checkpoints].concat());
+    let options = [
+        ("min.insync.replicas", "2"),
+        ("cleanup.policy", "compact"),
+        ("min.compaction.lag.ms", "600000"),
+        ("segment.bytes", "1048576"),
+    ];
+    cluster.create_topic_on("t", &[&[1, 2]], &options);
+    for offset in 0..4_i64 {
+        let batch = encode_batch(&[Record {
+            key: Some(offset.to_string().into()),
+            ..record(0, &VALUE)
+        }]);
+        assert_eq!(
+            cluster.connect(1).try_produce_batch("t", batch),
+            (0, offset)
+        );
+    }
+    cluster.stop(2);
+    cluster.wait_for_isr("t", &[1]);
+    cluster.kill(1);
+    let path = cluster
+        .node(1)
+        .log_dir()
+        .join("t-0/00000000000000000000.log");
+    let bytes = fs::read(&path).unwrap();
+    fs::write(&path, &bytes[..bytes.len() / 2]).unwrap();
+    cluster.restart(1);
+    cluster.wait_for_partitions("t", |states| states[0].leader == -1);
+    cluster
+}
+
+#[test]
+fn a_former_leader_fetches_what_is_missing_between_its_segments() {
+    skip_unless_barnabas!();
+    let mut cluster = cluster_after_a_power_loss();
+    cluster.stop(1);
+    cluster.restart(1);
+    cluster.restart(2);
+    cluster.equal_replicas("t");
+    cluster.stop(2);
+    assert_eq!(cluster.leader("t", 0), 1);
+    assert_eq!(readable_offsets(cluster.connect(1)), [0, 1, 2, 3]);
+}
+
+#[test]
+fn the_only_remaining_replica_keeps_its_segments_behind_a_gap() {
+    skip_unless_barnabas!();
+    let mut cluster = cluster_after_a_power_loss();
+    fs::remove_dir_all(cluster.node(2).log_dir()).unwrap();
+    cluster.restart(2);
+    cluster.wait_until_in_sync("t");
+    cluster.wait_until("all is committed", || {
+        cluster
+            .replica(1, "t")
+            .is_some_and(|it| it.high_watermark == 4)
+    });
+    assert_eq!(readable_offsets(cluster.connect(1)), [0, 2, 3]);
+}
+
+#[test]
+fn records_after_a_failed_sync_and_a_restart_survive_a_reboot() {
+    skip_unless_barnabas!();
+    let mut broker = Broker::prepare(&[]);
+    let mount = broker.directory().join("disk");
+    let Some(disk) = FailingDisk::mount(&mount) else {
+        return println!("skipped: this machine has no loop devices");
+    };
+    broker.set_option("metadata.log.dir", utf8(&broker.log_dir()));
+    broker.set_option("log.dirs", utf8(&mount.join("data")));
+    broker.restart();
+    let mut client = Connection::open(&broker);
+    create_topic(&mut client, "t", &[("flush.messages", "1")]);
+    client.produce("t", -1, &[b"before"]);
+
+    disk.fail();
+    // The broker may stop before it responds, since it has lost its only log directory.
+    if let Ok(response) = client.try_call(9, &produce("t", -1, &[&VALUE])) {
+        assert_ne!(response.responses[0].partition_responses[0].error_code, 0);
+    }
+    let (_, output) = broker.wait_for_exit();
+    assert!(output.contains("a sync failed"), "{output}");
+    disk.repair();
+
+    broker.launch();
+    broker.wait_until("the broker starts or ends", || {
+        !broker.is_alive() || broker.process().output().contains("Kafka Server started")
+    });
+    // For the lost part of the file, a kernel may return zeros, or errors until the next mount.
+    if !broker.is_alive() {
+        let (_, output) = broker.wait_for_exit();
+        assert!(output.contains("Input/output error"), "{output}");
+        disk.remount();
+        broker.restart();
+    }
+    let acknowledged = Connection::open(&broker).produce("t", -1, &[b"after"]);
+    broker.kill();
+    disk.remount();
+    broker.restart();
+    assert_eq!(
+        readable_offsets(Connection::open(&broker)),
+        [0, acknowledged]
+    );
+}
