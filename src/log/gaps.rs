@@ -13,18 +13,18 @@ use super::read::floor_segment;
 
 impl Log {
     /// Takes the log as complete.
-    pub(crate) fn accept_gap(&mut self) {
+    pub(crate) fn accept_gap(&self) {
         *self.shared.unverified_gap.lock() = None;
     }
 
     /// Forgets a gap that a truncation to `end` has removed.
-    pub(super) fn forget_gap_from(&mut self, end: i64) {
+    pub(super) fn forget_gap_from(&self, end: i64) {
         self.shared.unverified_gap.lock().take_if(|gap| *gap >= end);
     }
 
     /// Finds the gap that was still unverified at an orderly stop. Without one, the recovery point of
     /// such a stop is the log end offset.
-    pub(super) fn restore_gap(&mut self, recovery_point: i64) -> Result<(), Fault> {
+    pub(super) fn restore_gap(&self, recovery_point: i64) -> Result<(), Fault> {
         let at = floor_segment(&self.segments, recovery_point);
         let Some(at) = at.filter(|_| recovery_point < self.log_end_offset()) else {
             return Ok(());
