@@ -205,7 +205,6 @@ impl Machine for Controller {
             Deadline::Session(broker) => self.state.fence_expired_broker(broker),
             Deadline::BalanceLeaders => self.state.balance_leaders(now),
             Deadline::UncleanElection => self.state.elect_unclean_leaders(now),
-            Deadline::WriteNoOp => self.state.write_no_op(now),
         });
         Outcome {
             records: self.state.limit_to_metadata_version(records),

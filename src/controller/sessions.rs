@@ -35,8 +35,6 @@ pub(super) enum Deadline {
     BalanceLeaders,
     /// Partitions without a leader get one by unclean election where their topic allows it.
     UncleanElection,
-    /// A NoOpRecord is due because the metadata log was idle.
-    WriteNoOp,
 }
 
 /// The state of a broker from the controller's point of view (Kafka's BrokerControlState).

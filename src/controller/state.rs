@@ -8,9 +8,7 @@ use crate::base::{DirectoryId, NodeId, Uuid};
 use crate::machine::Now;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::topics::{Partition, Topic};
-use crate::metadata::record::{
-    NoOpRecord, PartitionChangeRecord, Record, RegisterControllerRecord,
-};
+use crate::metadata::record::{PartitionChangeRecord, Record, RegisterControllerRecord};
 use crate::metadata::version::MetadataVersion;
 use crate::protocol::error::{ErrorCode, Refusal};
 
@@ -38,8 +36,6 @@ pub(crate) struct ControllerSettings {
     /// `auto.leader.rebalance.enable` is false.
     pub(crate) balance_interval: Option<Duration>,
     pub(crate) unclean_election_interval: Duration,
-    /// The option `metadata.max.idle.interval.ms`, or `None` if it is 0.
-    pub(crate) max_idle_interval: Option<Duration>,
     pub(crate) config_rules: Box<dyn ConfigRules>,
     /// Returns a random UUID that is valid as a topic id in Kafka.
     pub(crate) random_uuid: Box<dyn Fn() -> Uuid + Send + Sync>,
@@ -118,7 +114,6 @@ impl ControllerState {
         for (deadline, interval) in [
             (Deadline::BalanceLeaders, settings.balance_interval),
             (Deadline::UncleanElection, unclean_election_interval),
-            (Deadline::WriteNoOp, settings.max_idle_interval),
         ] {
             if let Some(interval) = interval {
                 sessions.timers.set(deadline, now.instant + interval);
@@ -149,16 +144,6 @@ impl ControllerState {
             record.without_newer_fields(at)
         });
         limited.collect()
-    }
-
-    /// Creates a NoOpRecord in an idle cluster. It advances the high watermark, which shows the
-    /// followers that the quorum still works (KIP-835).
-    pub(super) fn write_no_op(&mut self, now: Now) -> Vec<Record> {
-        if let Some(interval) = self.settings.max_idle_interval {
-            let timers = &mut self.sessions.timers;
-            timers.set(Deadline::WriteNoOp, now.instant + interval);
-        }
-        vec![NoOpRecord::default().into()]
     }
 
     /// The `min.insync.replicas` of a topic, limited to its replication factor

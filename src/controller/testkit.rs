@@ -74,7 +74,6 @@ pub(crate) fn test_settings() -> Arc<ControllerSettings> {
         unclean_leader_election: false,
         balance_interval: Some(secs(300)),
         unclean_election_interval: secs(300),
-        max_idle_interval: None,
         config_rules: Box::new(TestConfigRules),
         random_uuid: Box::new(move || uuid(next.fetch_add(1, Ordering::Relaxed))),
         random_below: Box::new(|_| 0),

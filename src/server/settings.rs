@@ -112,8 +112,6 @@ pub(super) fn controller_settings(node: &NodeParts) -> controller::state::Contro
             .auto_leader_rebalance_enable
             .then(|| duration_from_ms(balance_interval_ms)),
         unclean_election_interval: duration_from_ms(config.unclean_leader_election_interval_ms),
-        // Heartbeats and fetch responses prove that the leader is alive, so no idle records are needed.
-        max_idle_interval: None,
         config_rules: Box::new(OptionRules {
             options: node.options.clone(),
         }),
