@@ -205,7 +205,7 @@ pub(super) fn build_shared_state(
         disk,
         flusher: Flusher::start().context("start a thread for", &opened.dir)?,
         dir: opened.dir,
-        kraft_version: opened.log.shared_kraft_version(),
+        kraft_version: opened.log.voter_history().shared_kraft_version(),
         log: opened.log.into(),
         images,
         leadership: watch::Sender::new(Leadership {

@@ -9,22 +9,20 @@
 use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI16, Ordering};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use tracing::warn;
 
 use crate::os::disk::{DirEntry, Disk, File};
 use crate::protocol::records::batch::{Batch, BatchHeader};
-use crate::protocol::records::control::ControlRecord;
 
-use super::control;
 use super::entry::Members;
 use super::fault::{Fault, IoContext};
 use super::retention::FileSize;
 use super::scan::{self, ExpectedBatch};
 use super::segment::{self, Segment, file_name, offset_in_file_name};
 use super::state_files::LogStart;
+use super::voter_history::{VoterHistory, VoterInfo};
 
 const EPOCHS: &str = "leader-epoch-checkpoint";
 
@@ -34,15 +32,6 @@ pub(super) struct LogConfig {
     pub(super) disk: Disk,
     pub(super) dir: PathBuf,
     pub(super) segment_bytes: u64,
-}
-
-/// The voters and the kraft.version at one point of the log, such as the end of a snapshot.
-#[derive(Clone, Debug)]
-pub(super) struct VoterInfo {
-    pub(super) voters: Members,
-    /// Whether the voters come from the log or a snapshot instead of the configuration.
-    pub(super) from_records: bool,
-    pub(super) kraft_version: i16,
 }
 
 /// The position of a batch in the segment files, its offsets and its leader epoch.
@@ -70,11 +59,7 @@ pub(super) struct MetadataLog {
     positions: VecDeque<BatchPosition>,
     epochs: Vec<(i32, i64)>,
     end_offset: i64,
-    base_voters: VoterInfo,
-    /// The voter sets that batches of the log contain, with the Raft index of each batch.
-    voters: Vec<(u64, Members)>,
-    /// The newest kraft.version of the log, shared with readers that do not lock the log.
-    kraft_version: Arc<AtomicI16>,
+    voters: VoterHistory,
     must_roll_next: bool,
 }
 
@@ -97,9 +82,7 @@ impl MetadataLog {
             positions: VecDeque::new(),
             epochs: Vec::new(),
             end_offset: 0,
-            kraft_version: Arc::new(AtomicI16::new(base_voters.kraft_version)),
-            base_voters,
-            voters: Vec::new(),
+            voters: VoterHistory::new(base_voters),
             must_roll_next: false,
         };
         let mut offsets = log.offsets_of_files("log")?;
@@ -211,14 +194,7 @@ impl MetadataLog {
         if position.epoch > self.last_epoch() || self.epochs.is_empty() {
             self.epochs.push((position.epoch, position.base_offset));
         }
-        if let Some(members) = control::membership_in(batch) {
-            self.voters.push((self.next_index(), members));
-        }
-        for record in control::control_records(batch) {
-            if let ControlRecord::KraftVersion(version) = record {
-                self.kraft_version.store(version, Ordering::Release);
-            }
-        }
+        self.voters.append(self.next_index(), batch);
         self.end_offset = position.last_offset + 1;
         self.positions.push_back(position);
     }
@@ -227,11 +203,7 @@ impl MetadataLog {
     /// files but lose their Raft index.
     pub(super) fn set_log_start(&mut self, log_start: LogStart) {
         let removed = self.forget_batches_before(log_start.offset) as u64;
-        let old = self.voters.partition_point(|(index, _)| *index < removed);
-        self.forget_oldest_voters(old);
-        for (index, _) in &mut self.voters {
-            *index = *index - removed + log_start.index;
-        }
+        self.voters.move_start(removed, log_start.index);
         self.log_start = log_start;
     }
 
@@ -240,13 +212,6 @@ impl MetadataLog {
         let removed = batches.partition_point(|batch| batch.base_offset < offset);
         batches.drain(..removed);
         removed
-    }
-
-    fn forget_oldest_voters(&mut self, count: usize) {
-        if let Some((_, members)) = self.voters.drain(..count).next_back() {
-            self.base_voters.voters = members;
-            self.base_voters.from_records = true;
-        }
     }
 
     /// Deletes the whole log and creates the first segment of a new one that starts at `log_start`.
@@ -259,10 +224,7 @@ impl MetadataLog {
         self.positions.clear();
         self.epochs.clear();
         self.archived_epochs.clear();
-        self.voters.clear();
-        self.kraft_version
-            .store(voters.kraft_version, Ordering::Release);
-        self.base_voters = voters;
+        self.voters.reset(voters);
         self.log_start = log_start;
         self.end_offset = log_start.offset;
         self.new_segment()?;
@@ -340,7 +302,7 @@ impl MetadataLog {
         old.truncate(place.position)?;
         let kept = usize::try_from(index - self.log_start.index).expect("index >= log start");
         self.positions.truncate(kept);
-        self.voters.retain(|(at, _)| *at < index);
+        self.voters.truncate(index);
         self.epochs.retain(|(_, start)| *start < place.base_offset);
         self.end_offset = place.base_offset;
         self.reopen_segment(old.base_offset)?;
@@ -366,9 +328,7 @@ impl MetadataLog {
     /// already be saved in `quorum-anchor`.
     pub(super) fn purge(&mut self, log_start: LogStart) -> Result<(), Fault> {
         self.forget_batches_before(log_start.offset);
-        let voters = &self.voters;
-        let old = voters.partition_point(|(index, _)| *index < log_start.index);
-        self.forget_oldest_voters(old);
+        self.voters.move_start(log_start.index, log_start.index);
         self.log_start = log_start;
         while self.segments.len() > 1 && self.segments[1].base_offset <= log_start.offset {
             self.archived.push_back(self.segments.remove(0).file_size());
@@ -538,36 +498,21 @@ impl MetadataLog {
         Arc::clone(&self.segments.last().expect("a log has a segment").file)
     }
 
+    pub(super) fn voter_history(&self) -> &VoterHistory {
+        &self.voters
+    }
+
     pub(super) fn members(&self) -> &Members {
-        self.voters_at(Some(u64::MAX)).1
-    }
-
-    /// Returns the voters as of this Raft index, and the index of the batch that contains them.
-    pub(super) fn voters_at(&self, index: Option<u64>) -> (Option<u64>, &Members) {
-        let mut newest_first = self.voters.iter().rev();
-        match newest_first.find(|(at, _)| Some(*at) <= index) {
-            Some((at, members)) => (Some(*at), members),
-            None => (None, &self.base_voters.voters),
-        }
-    }
-
-    /// Returns whether the voters come from the log or a snapshot, not from the configuration.
-    pub(super) fn has_recorded_voters(&self) -> bool {
-        self.base_voters.from_records || !self.voters.is_empty()
+        &self.voters.newest().voters
     }
 
     /// Whether only the snapshot from formatting contains the voters, which brokers never fetch.
     pub(super) fn lacks_initial_voters(&self) -> bool {
-        self.kraft_version() > 0 && self.voters.is_empty() && self.log_start.offset == 0
+        self.kraft_version() > 0 && !self.voters.has_changes() && self.log_start.offset == 0
     }
 
     pub(super) fn kraft_version(&self) -> i16 {
-        self.kraft_version.load(Ordering::Acquire)
-    }
-
-    /// The newest kraft.version, for readers that do not lock the log.
-    pub(super) fn shared_kraft_version(&self) -> Arc<AtomicI16> {
-        Arc::clone(&self.kraft_version)
+        self.voters.newest().kraft_version
     }
 
     /// Syncs all batches to disk. Only the newest segment can have unsynced ones.

@@ -7,6 +7,7 @@
 //! - `log`, `segment`, `scan`, `flusher`: record batches in segment files, and syncing them to disk
 //! - `state_files`: `quorum-state`, `quorum-anchor`; `snapshot`: `.checkpoint` files; `retention`
 //! - `entry`, `control`: a record batch as a Raft entry; control batches written by the quorum itself
+//! - `voter_history`: the voters and the kraft.version at each point of the log
 //! - `store`, `state_machine`, `transport`: what openraft needs; `wire`: requests between voters
 //! - `connections`, `voter_requests`: to and from other voters; `received`: checks their batches
 //! - `election`, `pre_vote`: when a voter stands for election or resigns; `runtime`: tokio for openraft
@@ -48,6 +49,7 @@ mod state_files;
 mod state_machine;
 mod store;
 mod transport;
+mod voter_history;
 mod voter_requests;
 mod wire;
 

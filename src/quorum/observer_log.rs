@@ -6,13 +6,13 @@ use std::time::Instant;
 
 use super::fault::{Fault, IoContext};
 use super::fetches::FETCH_BYTES_MAX;
-use super::log::VoterInfo;
 use super::metadata_loader::MetadataLoader;
 use super::retention;
 use super::shared::Shared;
 use super::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
 use super::state_files::{LogStart, LogStartFile};
 use super::state_machine::write_snapshot;
+use super::voter_history::VoterInfo;
 use crate::os::clock;
 use crate::protocol::records::batch::Batch;
 
@@ -160,11 +160,7 @@ impl ObserverLog {
     fn applied_voters(&self) -> VoterInfo {
         let log = self.shared.log.lock();
         let index = log.index_of_offset(self.applied_offset()).checked_sub(1);
-        VoterInfo {
-            voters: log.voters_at(index).1.clone(),
-            from_records: log.has_recorded_voters(),
-            kraft_version: log.kraft_version(),
-        }
+        log.voter_history().at(index).1.clone()
     }
 
     fn move_log_start(&self) -> Result<(), Fault> {

@@ -10,10 +10,11 @@ use std::path::{Path, PathBuf};
 use crate::os::disk::Disk;
 
 use super::fault::{Fault, IoContext};
-use super::log::{LogConfig, MetadataLog, VoterInfo};
+use super::log::{LogConfig, MetadataLog};
 use super::settings::Settings;
 use super::snapshot::{self, SnapshotContent, SnapshotId};
 use super::state_files::{Election, LogStart, LogStartFile, QuorumState};
+use super::voter_history::VoterInfo;
 
 const PARTITION_DIR: &str = "__cluster_metadata-0";
 const PARTITION_METADATA: &str = "partition.metadata";

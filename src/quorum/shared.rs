@@ -19,10 +19,11 @@ use super::entry::{Member, Members, StorageError};
 use super::fault::Fault;
 use super::fetches::Observers;
 use super::flusher::Flusher;
-use super::log::{MetadataLog, VoterInfo};
+use super::log::MetadataLog;
 use super::metadata_loader::ImagePublisher;
 use super::settings::Settings;
 use super::state_files::{LogStart, QuorumState, QuorumStateFormat};
+use super::voter_history::VoterInfo;
 
 /// The shared state of the quorum. Each lock is held only for a few lines of code.
 #[derive(Debug)]

@@ -20,7 +20,7 @@ use crate::protocol::records::record::Records;
 use super::control::{self, INFLATE_MAX, set_offset_and_epoch};
 use super::entry::{Members, static_members};
 use super::fault::{Fault, IoContext};
-use super::log::VoterInfo;
+use super::voter_history::VoterInfo;
 
 const BOOTSTRAP: &str = "bootstrap.checkpoint";
 const SUFFIX: &str = ".checkpoint";

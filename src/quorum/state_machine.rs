@@ -15,7 +15,6 @@ use crate::protocol::records::control::ControlRecord;
 use super::control;
 use super::entry::{Entry, EntryId, Member, RaftTypes, StorageError, log_id};
 use super::fault::Fault;
-use super::log::VoterInfo;
 use super::metadata_loader::MetadataLoader;
 use super::retention;
 use super::shared::{ElectedLeader, Shared};
@@ -83,9 +82,9 @@ impl StateMachine {
 /// Returns the voters as of a log id, and the id of the entry that contains them.
 fn members_at(shared: &Shared, applied: Option<EntryId>) -> StoredMembers {
     let log = shared.log.lock();
-    let (index, members) = log.voters_at(applied.map(|id| id.index));
+    let (index, info) = log.voter_history().at(applied.map(|id| id.index));
     let id = index.and_then(|at| log.position_of(at).map(|place| log_id(place.epoch, at)));
-    StoredMembers::new(id, members.clone())
+    StoredMembers::new(id, info.voters.clone())
 }
 
 fn leader_change_in(bytes: &[u8]) -> Option<ElectedLeader> {
@@ -219,13 +218,10 @@ impl SnapshotWriter {
 
     fn snapshot_header(&self, metadata_version: MetadataVersion) -> SnapshotHeader {
         let log = self.shared.log.lock();
+        let (_, voters) = log.voter_history().at(self.applied.map(|id| id.index));
         SnapshotHeader {
             last_timestamp: self.last_timestamp,
-            voters: VoterInfo {
-                voters: self.members.membership().clone(),
-                from_records: log.has_recorded_voters(),
-                kraft_version: log.kraft_version(),
-            },
+            voters: voters.clone(),
             metadata_version,
         }
     }
