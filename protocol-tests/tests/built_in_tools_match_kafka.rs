@@ -3,16 +3,21 @@
 
 use std::fs;
 
+use bytes::Bytes;
+use kafka_protocol::records::RecordBatchDecoder;
 use nix::sys::signal::Signal;
+use protocol_tests::broker::CLUSTER_ID;
 use protocol_tests::built_in_tools::{
     assert_same_output_as_kafkas_tools, assert_same_output_for, run_built_in_steps,
     run_built_in_tool, sort_by_topic, sort_lines,
 };
 use protocol_tests::group_steps::{self, groups, start_reader, topics_with_records};
+use protocol_tests::log_dirs::utf8;
 use protocol_tests::stock::{calls, mask_after, step};
 use protocol_tests::tool_steps::{
     config_steps, consume_steps, mask, offset_steps, produce, produce_steps, topic_steps, topics,
 };
+use protocol_tests::tools::run_tool;
 use protocol_tests::{Broker, BrokerKind, is_barnabas_under_test};
 
 #[test]
@@ -222,6 +227,22 @@ const STORAGE_CALLS: &[&str] = &[
     "format -t abc -c {}/static -r 3.9 -f metadata.version=21",
     "format -t abc -c {}/static -r 3.6 -f eligible.leader.replicas.version=1",
     "format -t abc -c {}/static -s",
+    "format -t abc -c {}/static -r 3.4 -S SCRAM-SHA-256=[name=a,password=b]",
+    "format -t abc -c {}/static -S alice",
+    "format -t abc -c {}/static -S SCRAM-SHA-1=[name=a,password=b]",
+    "format -t abc -c {}/static -S SCRAM-SHA-256=name=a]",
+    "format -t abc -c {}/static -S SCRAM-SHA-256=[name=a",
+    "format -t abc -c {}/static -S SCRAM-SHA-256=[]",
+    "format -t abc -c {}/static -S SCRAM-SHA-256=[name=a,password]",
+    "format -t abc -c {}/static -S SCRAM-SHA-256=[password=b]",
+    "format -t abc -c {}/static -S SCRAM-SHA-256=[name=a]",
+    "format -t abc -c {}/static -S SCRAM-SHA-256=[name=a,saltedpassword=YCE=]",
+    "format -t abc -c {}/static -S SCRAM-SHA-256=[name=a,salt=N3E=,saltedpassword=?]",
+    "format -t abc -c {}/static -S SCRAM-SHA-256=[name=a,salt=?,password=b]",
+    "format -t abc -c {}/static -S SCRAM-SHA-256=[name=a,password=b,y=1,x=2]",
+    "format -t abc -c {}/static -S SCRAM-SHA-256=[name=a,password=b,iterations=x]",
+    "format -t abc -c {}/static -S SCRAM-SHA-256=[name=a,password=b,iterations=-1]",
+    "format -t abc -c {}/static -S SCRAM-SHA-512=[name=a,password=b,iterations=16385]",
     "format --cluster abc --config={}/static -r 3.9 -f transaction.version=0",
     "info -c {}/static",
     "format -t abc -c {}/static",
@@ -246,6 +267,43 @@ const STORAGE_CALLS: &[&str] = &[
     "feature-dependencies -f transaction.version=x",
     "feature-dependencies -f metadata.version=99",
 ];
+
+#[test]
+fn scram_credentials_are_stored_as_by_kafka_storage() {
+    if !is_barnabas_under_test() {
+        return;
+    }
+    let credentials = [
+        "-S",
+        "SCRAM-SHA-256=[name=alice,password=a=secret,salt=c2FsdA]",
+        "-S",
+        r#"SCRAM-SHA-512=[name="alice",password="other",salt="N3E=",iterations=16384,]"#,
+        "-S",
+        "SCRAM-SHA-512=[name=bob,iterations=8192,salt=N3E=,saltedpassword=YCE=]",
+    ];
+    let [mut built_in, mut stock] = [(); 2].map(|()| Broker::prepare(&[]));
+    built_in.use_kafka_settings();
+    stock.use_kafka_settings();
+    let config = built_in.write_properties();
+    let format = ["format", "-t", CLUSTER_ID, "-c", utf8(&config)];
+    let formatted = run_built_in_tool("kafka-storage", &[&format[..], &credentials].concat(), b"");
+    assert_eq!(formatted.status, "0", "{}", formatted.stderr);
+    stock.format_with_kafka_storage(&credentials);
+
+    let files = [&built_in, &stock].map(|it| it.log_dir().join("bootstrap.checkpoint"));
+    let [ours, theirs] = files.map(|file| {
+        let batches = RecordBatchDecoder::decode_all(&mut Bytes::from(fs::read(file).unwrap()));
+        let records = batches.unwrap().into_iter().flat_map(|batch| batch.records);
+        let values = records.filter(|it| !it.control).map(|it| it.value);
+        values.collect::<Vec<_>>()
+    });
+    assert_eq!(ours[ours.len() - 3..], theirs[theirs.len() - 3..]);
+    built_in.restart();
+    let users = ["--describe", "--entity-type", "users"];
+    let listed = run_tool(&built_in, "kafka-configs", &users);
+    let bob = "'bob' are SCRAM-SHA-512=iterations=8192";
+    assert!(listed.contains(bob), "{listed}");
+}
 
 /// Apache Kafka and then Barnabas start on a directory that the built-in tool has formatted.
 #[test]

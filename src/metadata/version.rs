@@ -9,7 +9,7 @@ pub(crate) struct MetadataVersion(pub(crate) i16);
 const CHANGES: [MetadataVersion; 8] = [
     MetadataVersion(7),
     MetadataVersion(8),
-    MetadataVersion(11),
+    MetadataVersion::SCRAM,
     MetadataVersion::TRANSACTIONS,
     MetadataVersion(14),
     MetadataVersion::CONTROLLER_REGISTRATIONS,
@@ -22,6 +22,8 @@ impl MetadataVersion {
     pub(crate) const OLDEST: Self = Self(7);
     /// The first level with version 2 of RegisterBrokerRecord (3.4-IV0).
     pub(crate) const MIGRATION: Self = Self(8);
+    /// The first level with SCRAM credentials (3.5-IV2, KIP-900).
+    pub(crate) const SCRAM: Self = Self(11);
     /// The first level at which a smaller ISR does not start a new leader epoch (3.6-IV0).
     pub(crate) const STEADY_LEADER_EPOCH: Self = Self(12);
     /// The first level with metadata transactions (3.6-IV1, KIP-868).

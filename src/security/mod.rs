@@ -4,5 +4,6 @@ pub(crate) mod acl;
 pub(crate) mod authorizer;
 pub(crate) mod principal;
 pub(crate) mod quota;
+pub(crate) mod scram;
 pub(crate) mod session;
 pub(crate) mod tls;

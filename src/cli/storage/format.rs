@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use super::arguments::Call;
-use super::{RELEASE_VERSION, directories, print_line};
+use super::{RELEASE_VERSION, directories, print_line, scram};
 use crate::base::{DirectoryId, Uuid};
 use crate::config::BrokerConfig;
 use crate::log::layout::MetaProperties;
@@ -25,11 +25,6 @@ type Levels = Vec<(&'static str, i16)>;
 
 /// Formats the directories in the options of the node.
 pub(super) fn run(config: &BrokerConfig, call: &Call) -> Result<(), String> {
-    if call.has("--add-scram") {
-        return Err(
-            "--add-scram is not supported by this tool; Apache Kafka's own tool has it".to_owned(),
-        );
-    }
     let release = call.value(RELEASE_VERSION.long).map(parse_release);
     let release = release.transpose()?;
     let given = call.values("--feature").into_iter().map(parse_level);
@@ -37,6 +32,11 @@ pub(super) fn run(config: &BrokerConfig, call: &Call) -> Result<(), String> {
     let voters = initial_voters(config, call)?;
     let has_static_voters = !config.voters.is_empty();
     let (version, levels) = feature_levels(release, &given, has_static_voters)?;
+    let mut records = feature_records(&levels);
+    records.extend(scram::credential_records(
+        &call.values("--add-scram"),
+        version,
+    )?);
     let cluster_id = call.value("--cluster-id").unwrap_or_default();
     let empty = unformatted_directories(config, cluster_id, call.has("--ignore-formatted"))?;
     if empty.is_empty() {
@@ -63,7 +63,6 @@ pub(super) fn run(config: &BrokerConfig, call: &Call) -> Result<(), String> {
             format!("Error while writing meta.properties file {directory}: {why}")
         };
         Disk.create_dir_all(path).map_err(|why| failed(&why))?;
-        let records = feature_records(&levels);
         quorum::write_bootstrap_records(Disk, path, version, &records)
             .map_err(|why| failed(&why))?;
         if holds_metadata && !voters.is_empty() {

@@ -1,10 +1,12 @@
 //! `barnabas storage`: formats and describes log directories, as `kafka-storage.sh`. A node formats
 //! its directories itself; formatting them before chooses the cluster id, features and voters.
 //!
-//! - `arguments`: parses the command line. - `format`: writes the files of a formatted directory.
+//! - `arguments`: parses the command line; `scram`: parses the credentials of users in it
+//! - `format`: writes the files of a formatted directory
 
 mod arguments;
 mod format;
+mod scram;
 
 use std::io::Write as _;
 use std::path::Path;
@@ -47,7 +49,12 @@ const COMMANDS: &[Command] = &[
             CONFIG,
             Argument::with_value("--cluster-id", "-t", "CLUSTER_ID", "The id of the cluster.")
                 .required(),
-            Argument::with_value("--add-scram", "-S", "ADD_SCRAM", "Not supported."),
+            Argument::with_value(
+                "--add-scram",
+                "-S",
+                "ADD_SCRAM",
+                "The credential of a user, such as SCRAM-SHA-256=[name=alice,password=secret]. Can be repeated.",
+            ),
             Argument::flag(
                 "--ignore-formatted",
                 "-g",
@@ -60,15 +67,11 @@ const COMMANDS: &[Command] = &[
                 "FEATURE",
                 "The level of a feature, such as group.version=1. Can be repeated.",
             ),
-            Argument::flag(
-                "--standalone",
-                "-s",
-                "Make this controller the only voter. Others can join later.",
-            ),
+            Argument::flag("--standalone", "-s", "Make this controller the only voter."),
             Argument::flag(
                 "--no-initial-controllers",
                 "-N",
-                "Format a node that joins an existing cluster.",
+                "Format a broker that joins an existing cluster.",
             ),
             Argument::with_value(
                 "--initial-controllers",

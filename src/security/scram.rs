@@ -1,0 +1,62 @@
+//! The mechanisms of SCRAM, and the keys that a server stores in place of a password (RFC 5802).
+
+use std::num::NonZeroU32;
+use std::ops::RangeInclusive;
+
+use aws_lc_rs::{digest, hmac, pbkdf2};
+
+/// The iteration counts that Kafka accepts for both mechanisms; the smallest is its default.
+pub(crate) const ITERATIONS: RangeInclusive<u32> = 4096..=16384;
+
+/// A SCRAM mechanism, with its number in metadata records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mechanism {
+    Sha256 = 1,
+    Sha512 = 2,
+}
+
+/// The keys with which a server checks the proof of a client and signs its response.
+pub(crate) struct Keys {
+    pub(crate) stored: Vec<u8>,
+    pub(crate) server: Vec<u8>,
+}
+
+impl Mechanism {
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
+        let mut all = [Self::Sha256, Self::Sha512].into_iter();
+        all.find(|mechanism| mechanism.name() == name)
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Sha256 => "SCRAM-SHA-256",
+            Self::Sha512 => "SCRAM-SHA-512",
+        }
+    }
+
+    /// Kafka uses the bytes of a password as they are, without the normalization of the RFC.
+    pub(crate) fn salt_password(self, password: &str, salt: &[u8], count: NonZeroU32) -> Vec<u8> {
+        let (derivation, signature) = self.algorithms();
+        let mut salted = vec![0; signature.digest_algorithm().output_len()];
+        pbkdf2::derive(derivation, count, salt, password.as_bytes(), &mut salted);
+        salted
+    }
+
+    pub(crate) fn keys(self, salted_password: &[u8]) -> Keys {
+        let (_, signature) = self.algorithms();
+        let key = hmac::Key::new(signature, salted_password);
+        let client_key = hmac::sign(&key, b"Client Key");
+        let stored = digest::digest(signature.digest_algorithm(), client_key.as_ref());
+        Keys {
+            stored: stored.as_ref().to_vec(),
+            server: hmac::sign(&key, b"Server Key").as_ref().to_vec(),
+        }
+    }
+
+    fn algorithms(self) -> (pbkdf2::Algorithm, hmac::Algorithm) {
+        match self {
+            Self::Sha256 => (pbkdf2::PBKDF2_HMAC_SHA256, hmac::HMAC_SHA256),
+            Self::Sha512 => (pbkdf2::PBKDF2_HMAC_SHA512, hmac::HMAC_SHA512),
+        }
+    }
+}
