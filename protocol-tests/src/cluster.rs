@@ -122,7 +122,7 @@ impl Cluster {
         cluster
     }
 
-    /// Selects how nodes find the controllers, before the first start.
+    /// Selects how nodes find the controllers from their next start on.
     pub fn set_discovery(&mut self, discovery: Discovery) {
         self.discovery = discovery;
         self.configure();

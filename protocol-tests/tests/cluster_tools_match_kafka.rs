@@ -44,7 +44,11 @@ fn tools_print_the_same_while_a_broker_stops_returns_and_is_removed() {
     );
     let features = calls(
         "kafka-features",
-        &["describe", "upgrade --feature share.version=1 --dry-run"],
+        &[
+            "describe",
+            "upgrade --feature share.version=1 --dry-run",
+            "upgrade --release-version 4.1",
+        ],
     );
     let directories = calls("kafka-log-dirs", &["--describe --topic-list single"]);
     let creation = calls(

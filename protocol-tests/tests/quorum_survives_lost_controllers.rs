@@ -9,7 +9,8 @@ use kafka_protocol::messages::{DescribeQuorumRequest, describe_quorum_response};
 use protocol_tests::BrokerKind::Barnabas;
 use protocol_tests::broker::free_port;
 use protocol_tests::cluster::{Cluster, Discovery, Roles};
-use protocol_tests::tools::{kcat, kcat_with_input};
+use protocol_tests::stock::{calls, run_steps};
+use protocol_tests::tools::{kcat, kcat_with_input, run_tool};
 use protocol_tests::topics::set_option;
 use protocol_tests::wire::{Connection, create_topics, topic_name};
 use protocol_tests::{Broker, BrokerKind};
@@ -144,6 +145,49 @@ fn a_node_with_an_empty_disk_copies_metadata_and_records() {
         cluster.wait_until_in_sync("t");
     }
     assert_eq!(kcat(cluster.node(1), &["-C", "-t", "t", "-e"]), b"kept\n");
+}
+
+#[test]
+fn an_upgrade_of_kraft_version_needs_all_voters_and_records_their_directories() {
+    let mut cluster = Cluster::start(&[BOTH, BOTH, BOTH, BROKER], FREQUENT_SNAPSHOTS);
+    cluster.create_topic_on("t", &[&[4]], &[]);
+    let upgrade = |cluster: &Cluster| {
+        let step = calls("kafka-features", &["upgrade --release-version 4.1"]);
+        run_steps(cluster.node(4), &step).remove(0).stdout
+    };
+    // Node 3 is registered as a controller, but has not responded to the next leader.
+    (1..=3).for_each(|id| cluster.kill(id));
+    cluster.start_nodes(&[1, 2]);
+    let refused = upgrade(&cluster);
+    let reason = "Invalid upgrade of kraft.version to KRAFT_VERSION_1 because not all of the voters \
+                  support it";
+    assert!(refused.contains(reason), "{refused}");
+    cluster.restart(3);
+    wait_until_voters_agree(&cluster);
+    let done = upgrade(&cluster);
+    assert!(done.contains("kraft.version was upgraded to 1."), "{done}");
+
+    // From now on the log and its snapshots have the voters, so that nodes need no list of them.
+    change_metadata(&cluster);
+    wait_until_voters_agree(&cluster);
+    cluster.ids().into_iter().for_each(|id| cluster.kill(id));
+    cluster.set_discovery(Discovery::InitialControllers);
+    cluster.start_all();
+    cluster.create_topic("u", 1, 4, &[]);
+    let status = ["describe", "--status"];
+    let status = run_tool(cluster.node(4), "kafka-metadata-quorum", &status);
+    for id in 1..=3 {
+        let properties = fs::read_to_string(cluster.node(id).log_dir().join("meta.properties"));
+        let properties = properties.unwrap();
+        let mut lines = properties.lines();
+        let directory = lines.find_map(|line| line.strip_prefix("directory.id="));
+        let voter = format!(
+            r#"{{"id": {id}, "directoryId": "{}", "endpoints": ["CONTROLLER://{}"]}}"#,
+            directory.unwrap(),
+            cluster.node(id).controller_address()
+        );
+        assert!(status.contains(&voter), "{status}");
+    }
 }
 
 /// This covers the report B207.

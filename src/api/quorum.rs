@@ -201,6 +201,7 @@ pub(super) async fn update_features(
     let controller_request = UpdateFeatures {
         updates: updates.collect(),
         validate_only: ctx.version >= 1 && request.validate_only,
+        has_identified_voters: ctx.node.quorum.has_identified_voters(),
     };
     ctx.send_to_controller(controller_request).await?;
     let mut response = UpdateFeaturesResponse::default().with_error_message(None);

@@ -62,7 +62,7 @@ impl ControllerState {
         order::sort_like_kafka(&mut updates, |update| &update.name);
         let mut records = Vec::new();
         for update in &updates {
-            let updated = self.update_feature(update, &updates);
+            let updated = self.update_feature(update, &updates, request.has_identified_voters);
             records.extend(updated.map_err(|why| {
                 let message = format!(
                     "The update failed for all features since the following feature had an error: \
@@ -80,6 +80,7 @@ impl ControllerState {
         &self,
         update: &FeatureUpdate,
         all: &[&FeatureUpdate],
+        has_identified_voters: bool,
     ) -> Result<Vec<Record>, String> {
         let (name, level) = (update.name.as_str(), update.level);
         let invalid = |why: &str| {
@@ -110,8 +111,11 @@ impl ControllerState {
             check_metadata_version(current, update)?;
         } else if name == KRAFT_VERSION && level < current {
             return invalid("Can't downgrade the version of this feature.");
-        } else if name == KRAFT_VERSION && level > current && !self.is_only_voter() {
-            return invalid("The log directories of the other voters are not known.");
+        } else if name == KRAFT_VERSION && level > current && !has_identified_voters {
+            return Err(format!(
+                "Invalid upgrade of {name} to KRAFT_VERSION_{level} because not all of the voters \
+                 support it"
+            ));
         } else if let Some(why) = self.dependency_error(name, level, all) {
             return invalid(&why);
         }
@@ -127,11 +131,6 @@ impl ControllerState {
         } else {
             self.image.features.feature_level(name)
         }
-    }
-
-    fn is_only_voter(&self) -> bool {
-        let settings = &self.settings;
-        settings.voters.iter().all(|id| *id == settings.node_id)
     }
 
     /// Returns an error message if the feature is unknown, or if it depends on another feature that

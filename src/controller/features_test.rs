@@ -27,6 +27,7 @@ fn updates(
     let request = UpdateFeatures {
         updates: updates.collect(),
         validate_only: false,
+        has_identified_voters: true,
     };
     cluster.send(request).map_err(|refusal| {
         let message = refusal.message_or_default().to_owned();

@@ -215,6 +215,8 @@ pub(crate) struct AlterConfigs {
 pub(crate) struct UpdateFeatures {
     pub(crate) updates: Vec<FeatureUpdate>,
     pub(crate) validate_only: bool,
+    /// Whether the quorum has the directory id of every voter, which kraft.version 1 records.
+    pub(crate) has_identified_voters: bool,
 }
 
 #[derive(Clone, Debug)]

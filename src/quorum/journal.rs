@@ -32,7 +32,8 @@ use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::control::ControlRecord;
 
 use super::control;
-use super::entry::{Members, Proposal, RaftTypes, StaleFlag};
+use super::entry::{Proposal, RaftTypes, StaleFlag};
+use super::transport::Peers;
 
 /// The batch size from which on no further append is added to a batch
 /// (KafkaRaftClient.MAX_BATCH_SIZE_BYTES).
@@ -219,8 +220,8 @@ pub(crate) struct QuorumJournal {
     /// The metadata.version finalized by the records so far, which determines the versions of the
     /// next records.
     metadata_version: MetadataVersion,
-    /// The voter set to write when kraft.version is upgraded to 1.
-    voters: Members,
+    /// The source of the voter set that an upgrade of kraft.version writes.
+    peers: Peers,
     /// The commit of the last append, until [`Journal::committed`] returns it.
     last_append: Option<Committed>,
 }
@@ -230,7 +231,7 @@ impl QuorumJournal {
         queue: Arc<ProposalQueue>,
         epoch: i32,
         metadata_version: MetadataVersion,
-        voters: Members,
+        peers: Peers,
     ) -> Option<Self> {
         let end_offset = queue.end_offset(epoch)?;
         Some(Self {
@@ -238,7 +239,7 @@ impl QuorumJournal {
             epoch,
             end_offset,
             metadata_version,
-            voters,
+            peers,
             last_append: None,
         })
     }
@@ -299,7 +300,9 @@ impl QuorumJournal {
     /// (LeaderState.maybeAppendUpgradedKRaftVersion).
     fn push_upgrade(&mut self, version: i16) -> Result<(), NotAppended> {
         let version = ControlRecord::KraftVersion(version);
-        let (key, voters) = control::voters_record(&self.voters);
+        let voters = self.peers.identified_voters();
+        let voters = voters.expect("the controller refuses an upgrade without identified voters");
+        let (key, voters) = control::voters_record(&voters);
         let records = vec![(Some(version.key()), version.value()), (Some(key), voters)];
         self.push_encoded(records, true)
     }

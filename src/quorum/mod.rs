@@ -244,16 +244,23 @@ impl QuorumView {
     ) -> Option<(QuorumJournal, Arc<MetadataImage>)> {
         let image = Arc::clone(&self.image().borrow().image);
         let RunningVoter {
-            shared, proposals, ..
+            peers, proposals, ..
         } = self.voter.as_ref()?;
         let (queue, version) = (Arc::clone(proposals), image.features.metadata_version());
-        let journal = QuorumJournal::new(queue, epoch.0, version, shared.this_voter())?;
+        let journal = QuorumJournal::new(queue, epoch.0, version, peers.clone())?;
         Some((journal, image))
     }
 
     /// The finalized kraft.version, which is stored in control records of the log.
     pub(crate) fn kraft_version(&self) -> i16 {
         self.shared.kraft_version.load(Ordering::Acquire)
+    }
+
+    /// Whether this node has what an upgrade of kraft.version records about each voter. It keeps that
+    /// until it stops.
+    pub(crate) fn has_identified_voters(&self) -> bool {
+        let voter = self.voter.as_ref();
+        voter.is_some_and(|it| it.peers.identified_voters().is_some())
     }
 
     /// Watches for the first fault of the quorum. The node must stop when one occurs.

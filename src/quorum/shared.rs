@@ -1,7 +1,6 @@
 //! State that the modules of the quorum share: the log, the values published to the rest of the
 //! node, and the handling of fatal faults.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicI16;
@@ -15,7 +14,7 @@ use crate::base::{LeaderEpoch, NodeId};
 use crate::client::{ControllerLocation, HostAndPort};
 use crate::os::disk::Disk;
 
-use super::entry::{Member, Members, StorageError};
+use super::entry::StorageError;
 use super::fault::Fault;
 use super::fetches::Observers;
 use super::flusher::Flusher;
@@ -103,14 +102,6 @@ impl Shared {
         } else {
             QuorumStateFormat::Dynamic(self.settings.directory_id)
         }
-    }
-
-    /// The membership with this node as the only voter, including its directory id and listeners.
-    pub(super) fn this_voter(&self) -> Members {
-        let settings = &self.settings;
-        let id = settings.node_id.0;
-        let member = Member::new(settings.directory_id.0, settings.endpoints.clone());
-        Members::new(vec![[id].into()], BTreeMap::from([(id, member)]))
     }
 
     /// Publishes the leader. A single node without a controller listener has no address.

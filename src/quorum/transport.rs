@@ -17,11 +17,12 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-use crate::base::NodeId;
+use crate::base::{NodeId, Uuid};
 use crate::os::clock;
 use crate::protocol::codec::{self, Field};
+use crate::protocol::records::control::VoterEndpoint;
 
-use super::entry::{Entry, EntryId, Member, RaftTypes};
+use super::entry::{Entry, EntryId, Member, Members, RaftTypes};
 use super::shared::Shared;
 use super::wire::{
     AppendBatchesRequest, AppendBatchesResponse, GrantVoteRequest, GrantVoteResponse,
@@ -49,6 +50,8 @@ pub(super) struct VoterActivity {
     pub(super) last_append_ms: Option<i64>,
     /// The last time when the voter had the whole log, in milliseconds since 1970.
     pub(super) last_caught_up_ms: Option<i64>,
+    /// The id of the voter's metadata directory, once a response has contained it.
+    directory: Option<Uuid>,
     /// Why the last request has failed. The same reason is logged only once in a row.
     failure: Option<String>,
 }
@@ -78,6 +81,30 @@ impl Peers {
             .get(&voter)
             .cloned()
             .unwrap_or_default()
+    }
+
+    /// The configured voters with their directory ids and addresses, as kraft.version 1 records them.
+    /// `None` until every other voter has accepted an append of this process.
+    pub(super) fn identified_voters(&self) -> Option<Members> {
+        let settings = &self.shared.settings;
+        let identify = |id: &NodeId| {
+            let directory = match *id == settings.node_id {
+                true => settings.directory_id.0,
+                false => self.activity(*id).directory?,
+            };
+            let endpoints = match settings.voter_addresses.get(id) {
+                // Several voters are known to reach each other at the configured addresses.
+                Some(address) if settings.voters.len() > 1 => vec![VoterEndpoint {
+                    name: settings.connector.listener_name().to_owned(),
+                    host: address.host.clone(),
+                    port: address.port,
+                }],
+                Some(_) | None => settings.endpoints.clone(),
+            };
+            Some((id.0, Member::new(directory, endpoints)))
+        };
+        let members: Option<BTreeMap<_, _>> = settings.voters.iter().map(identify).collect();
+        members.filter(|it| !it.is_empty()).map(Members::from)
     }
 
     /// Ends the delays before failed appends are sent again.
@@ -160,13 +187,16 @@ impl VoterClient {
         response
     }
 
-    fn record_response(&self, response: &AppendEntriesResponse<i32>, last_entry: Option<EntryId>) {
-        if *response != AppendEntriesResponse::Success {
+    fn record_response(&self, response: &AppendBatchesResponse, last_entry: Option<EntryId>) {
+        if response.to_raft() != AppendEntriesResponse::Success {
             return;
         }
         let newest = self.peers.shared.log.lock().last_index_and_epoch();
         let mut activities = self.peers.activities.lock();
         let activity = activities.entry(self.voter).or_default();
+        if response.directory != Uuid::ZERO {
+            activity.directory = Some(response.directory);
+        }
         activity.last_append_ms = Some(clock::wall_ms());
         if last_entry.map(|id| id.index) >= newest.map(|(index, _)| index) {
             activity.last_caught_up_ms = activity.last_append_ms;
@@ -195,9 +225,9 @@ impl RaftNetwork<RaftTypes> for VoterClient {
             committed: self.log_position(rpc.leader_commit),
             batches: batches.collect::<Vec<_>>().concat().into(),
         };
-        let response = self.append(message).await?.to_raft();
+        let response = self.append(message).await?;
         self.record_response(&response, last_entry);
-        Ok(response)
+        Ok(response.to_raft())
     }
 
     async fn vote(

@@ -174,7 +174,10 @@ impl VoterRequests<'_> {
         if response == AppendEntriesResponse::Success && has_all_committed {
             self.elections.caught_up();
         }
-        let response = AppendBatchesResponse::new(&response, &self.shared.log.lock());
+        let response = AppendBatchesResponse {
+            directory: self.shared.settings.directory_id.0,
+            ..AppendBatchesResponse::new(&response, &self.shared.log.lock())
+        };
         Ok(wire::encode_response(&response))
     }
 

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use openraft::Vote;
 use openraft::raft::{AppendEntriesResponse, VoteResponse};
 
+use crate::base::Uuid;
 use crate::protocol::codec::{self, Field, Malformed, message};
 
 use super::entry::{EntryId, epoch_of, log_id, term_of};
@@ -71,11 +72,14 @@ message! {
     }
 
     /// The result of an append request. `outcome` is 0 for success, 1 for success up to `matched`,
-    /// 2 when the preceding batch is missing, and 3 when this voter has a newer vote.
+    /// 2 when the preceding batch is missing, and 3 when this voter has a newer vote. `directory` is
+    /// the id of the voter's metadata directory, and zero from releases that do not send it.
     pub(super) struct AppendBatchesResponse {
         outcome: i8,
         matched: LogPosition,
         vote: VoteState,
+    } tagged {
+        0 directory: Uuid,
     }
 
     /// The response to a candidate's request for a vote.

@@ -1,4 +1,4 @@
-//! An administrator, who changes topics, moves replicas and leaders, and deletes old records.
+//! An administrator, who changes topics and features, moves replicas and leaders, and deletes old records.
 
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
@@ -9,9 +9,10 @@ use kafka_protocol::messages::delete_records_request::{
 };
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, BrokerId, CreateTopicsRequest, DeleteRecordsRequest,
-    DeleteTopicsRequest, DescribeQuorumRequest, ElectLeadersRequest,
+    DeleteTopicsRequest, DescribeQuorumRequest, ElectLeadersRequest, UpdateFeaturesRequest,
 };
 use tracing::info;
 
@@ -19,6 +20,7 @@ use super::client::{Client, SERVER_TIMEOUT_MS, succeeded, text};
 use super::cluster::{CONTROLLER_PORT, REPLICATION_FACTOR};
 use super::consumer::{CoordinatorKind, find_coordinator_of};
 use super::{PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC, USED_PARTITIONS, producer};
+use crate::metadata::image::features::KRAFT_VERSION;
 use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic};
 use crate::os::sim;
 use crate::protocol::error::ErrorCode;
@@ -67,12 +69,13 @@ pub(super) async fn run(mut client: Client) {
     let world = client.world.clone();
     while !world.is_repaired.get() {
         world.pause(2000).await;
-        match sim::below(8) {
+        match sim::below(9) {
             0 => create_new_topic(&mut client).await,
             1 => delete_topic(&mut client).await,
             2 => delete_records(&mut Client::new(&world)).await,
             3 => producer::new_producer_id(&mut client).await.map(drop),
-            4 | 5 => elect_preferred_leaders(&mut client).await,
+            4 => upgrade_kraft_version(&mut client).await,
+            5 | 6 => elect_preferred_leaders(&mut client).await,
             _ => reassign(&mut client).await,
         };
         describe_quorum(&mut client).await;
@@ -141,6 +144,21 @@ async fn delete_records(client: &mut Client) -> Option<()> {
         .with_timeout_ms(SERVER_TIMEOUT_MS)
         .with_topics(vec![topic]);
     client.call(leader, &request).await.map(drop)
+}
+
+/// Moves the voters from the options into the metadata log.
+async fn upgrade_kraft_version(client: &mut Client) -> Option<()> {
+    let update = FeatureUpdateKey::default()
+        .with_feature(text(KRAFT_VERSION))
+        .with_max_version_level(1);
+    let request = UpdateFeaturesRequest::default()
+        .with_timeout_ms(SERVER_TIMEOUT_MS)
+        .with_feature_updates(vec![update]);
+    let response = client.call(client.any_broker(), &request).await?;
+    info!(code = response.error_code, "upgraded kraft.version");
+    // The leader refuses the upgrade until all voters have responded to it.
+    let expected = [ErrorCode::RequestTimedOut, ErrorCode::InvalidUpdateVersion];
+    succeeded(response.error_code, &expected)
 }
 
 async fn elect_preferred_leaders(client: &mut Client) -> Option<()> {
