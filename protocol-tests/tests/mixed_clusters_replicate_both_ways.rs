@@ -1,12 +1,14 @@
-//! A Barnabas broker and an Apache Kafka broker in one cluster, under a controller of either kind.
+//! A Barnabas broker and an Apache Kafka broker in one cluster, under controllers of either kind.
 //! Each broker leads, follows, truncates, fails and returns.
 
 use bytes::Bytes;
 use kafka_protocol::records::RecordBatchDecoder;
 use protocol_tests::BrokerKind::{self, ApacheKafka, Barnabas};
 use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::log_dirs::{paths_in, with_suffix};
 use protocol_tests::replicas::UNCLEAN;
 use protocol_tests::skip_unless_barnabas;
+use protocol_tests::stock::{calls, run_steps};
 use protocol_tests::topics::delete_records;
 use protocol_tests::wire::Connection;
 
@@ -22,6 +24,33 @@ fn under_a_barnabas_controller() {
 fn under_an_apache_kafka_controller() {
     skip_unless_barnabas!();
     replicate_both_ways(ApacheKafka);
+}
+
+#[test]
+fn a_kafka_broker_outlasts_the_loss_of_barnabas_controllers() {
+    skip_unless_barnabas!();
+    outlast_lost_controllers(Barnabas, ApacheKafka);
+}
+
+#[test]
+fn a_barnabas_broker_outlasts_the_loss_of_kafka_controllers() {
+    skip_unless_barnabas!();
+    outlast_lost_controllers(ApacheKafka, Barnabas);
+}
+
+#[test]
+fn a_broker_names_the_metadata_version_that_it_lacks() {
+    skip_unless_barnabas!();
+    let nodes = [(ApacheKafka, Roles::Controller), (Barnabas, Roles::Broker)];
+    let mut cluster = Cluster::prepare(&nodes, &[]);
+    let controller = cluster.node_mut(1);
+    controller.set_option("unstable.feature.versions.enable", "true");
+    controller.format_with_kafka_storage(&["--release-version", "4.2-IV0"]);
+    cluster.start_nodes(&[1]);
+    cluster.launch(&[2]);
+    let (status, output) = cluster.node_mut(2).wait_for_exit();
+    assert!(!status.success());
+    assert!(output.contains("metadata.version=28"), "{output}");
 }
 
 /// A broker of Apache Kafka exits when it reads a batch with several.
@@ -49,6 +78,46 @@ fn concurrent_changes_share_the_timestamp_of_their_metadata_batch() {
         records += batch.records.len();
     }
     assert!(records > 2 * 8 * 20, "{records}");
+}
+
+/// The broker starts from a snapshot of three controllers, and follows two elections among them and
+/// an upgrade of kraft.version. All nodes use TLS among each other.
+fn outlast_lost_controllers(controllers: BrokerKind, broker: BrokerKind) {
+    let mut nodes = vec![(controllers, Roles::Controller); 3];
+    nodes.extend([(Barnabas, Roles::Broker), (broker, Roles::Broker)]);
+    let snapshots = [("metadata.log.max.record.bytes.between.snapshots", "1000")];
+    let mut cluster = Cluster::prepare(&nodes, &snapshots);
+    cluster.use_tls_between_nodes();
+    cluster.start_nodes(&[1, 2, 3, 4]);
+    cluster.create_topic_on("early", &[&[4][..]; 50], &[]);
+    cluster.write("early", &["a"]);
+    let has_snapshot = |cluster: &Cluster, id| {
+        let files = paths_in(&cluster.node(id).log_dir().join("__cluster_metadata-0"));
+        !with_suffix(files, ".checkpoint").is_empty()
+    };
+    cluster.wait_until("each controller has a snapshot", || {
+        (1..=3).all(|id| has_snapshot(&cluster, id))
+    });
+    cluster.node_mut(5).set_option(snapshots[0].0, "20971520");
+    cluster.start_all();
+    assert!(has_snapshot(&cluster, 5));
+
+    // Each change of the replicas needs the broker's AlterPartition or its fetches.
+    let killed = cluster.active_controller();
+    cluster.kill(killed);
+    cluster.active_controller();
+    cluster.move_partition("early", &[5]);
+    cluster.write("early", &["b"]);
+    cluster.restart(killed);
+    cluster.wait_until("kraft.version is upgraded", || {
+        let upgrade = calls("kafka-features", &["upgrade --feature kraft.version=1"]);
+        run_steps(cluster.node(5), &upgrade)[0].status == "0"
+    });
+    cluster.stop(cluster.active_controller());
+    cluster.active_controller();
+    cluster.move_partition("early", &[4, 5]);
+    cluster.write("early", &["c"]);
+    assert_eq!(cluster.equal_replicas("early").values(), ["a", "b", "c"]);
 }
 
 fn replicate_both_ways(controller: BrokerKind) {

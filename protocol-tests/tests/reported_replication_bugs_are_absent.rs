@@ -8,17 +8,46 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use kafka_protocol::records::Record;
+use protocol_tests::broker::free_port;
 use protocol_tests::cluster::{Cluster, create_request_on};
 use protocol_tests::replicas::{PATIENT, UNCLEAN};
 use protocol_tests::topics::{delete_records, delete_records_request, delete_topic};
 use protocol_tests::wire::{
-    encode_batch, fetch, list_offsets, metadata, produce, record, topic_name,
+    Connection, encode_batch, fetch, list_offsets, metadata, produce, record, topic_name,
 };
 
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 const REQUEST_TIMED_OUT: i16 = 7;
 const FENCED_LEADER_EPOCH: i16 = 74;
 const UNKNOWN_LEADER_EPOCH: i16 = 75;
+
+#[test]
+fn b026_brokers_behind_one_address_are_distinguished_by_their_ids() {
+    let mut cluster = Cluster::prepare_three_brokers(&[(
+        "listener.security.protocol.map",
+        "PLAINTEXT:PLAINTEXT,PROXY:PLAINTEXT,CONTROLLER:PLAINTEXT",
+    )]);
+    let ports = [1, 2, 3].map(|id| {
+        let (node, port) = (cluster.node_mut(id), free_port());
+        let own = format!("PLAINTEXT://{}", node.bootstrap());
+        node.set_option("listeners", &format!("{own},PROXY://127.0.0.1:{port}"));
+        let advertised = format!("{own},PROXY://localhost:9092");
+        node.set_option("advertised.listeners", &advertised);
+        port
+    });
+    cluster.start_all();
+    cluster.create_topic_on("t", &[&[2, 1, 3]], &[]);
+    for (id, port) in (1..).zip(ports) {
+        let mut client = Connection::open_to_port(port);
+        let response = client.call(12, &metadata("t"));
+        let brokers = response.brokers.iter();
+        let mut listed: Vec<_> = brokers.map(|it| (it.node_id.0, it.port)).collect();
+        listed.sort_unstable();
+        assert_eq!(listed, [(1, 9092), (2, 9092), (3, 9092)]);
+        let expected = if id == 2 { 0 } else { NOT_LEADER_OR_FOLLOWER };
+        assert_eq!(client.try_produce("t", b"a"), expected);
+    }
+}
 
 #[test]
 fn b046_a_retry_waits_until_the_first_copy_is_replicated() {
