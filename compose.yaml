@@ -1,5 +1,5 @@
 # Starts one node for development on localhost:9092 with `docker compose up`.
-# The profile `cluster` has three nodes on localhost:29092, 39092 and 49092:
+# The profile `cluster` has three nodes on localhost:29092, 29093 and 29094:
 # `docker compose --profile cluster up node-1 node-2 node-3`.
 
 x-cluster-node: &cluster-node
@@ -54,22 +54,22 @@ services:
   node-2:
     <<: *cluster-node
     ports:
-      - "39092:9092"
+      - "29093:9092"
     environment:
       <<: *cluster-options
       KAFKA_NODE_ID: "2"
-      KAFKA_ADVERTISED_LISTENERS: HOST://localhost:39092,NETWORK://node-2:19092
+      KAFKA_ADVERTISED_LISTENERS: HOST://localhost:29093,NETWORK://node-2:19092
     volumes:
       - node-2:/var/lib/barnabas
 
   node-3:
     <<: *cluster-node
     ports:
-      - "49092:9092"
+      - "29094:9092"
     environment:
       <<: *cluster-options
       KAFKA_NODE_ID: "3"
-      KAFKA_ADVERTISED_LISTENERS: HOST://localhost:49092,NETWORK://node-3:19092
+      KAFKA_ADVERTISED_LISTENERS: HOST://localhost:29094,NETWORK://node-3:19092
     volumes:
       - node-3:/var/lib/barnabas
 
