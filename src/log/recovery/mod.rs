@@ -7,8 +7,10 @@
 //! from the start of that segment. File changes that the crash interrupted are first undone or
 //! completed.
 //!
+//! - [`epochs`]: fits the stored leader epochs to the records
 //! - [`start_position`]: finds the position from which a recovery starts
 
+mod epochs;
 mod start_position;
 
 #[cfg(test)]
@@ -153,7 +155,7 @@ pub(crate) fn open(
             .remove()?;
         return Ok(log);
     }
-    correct_epochs(&mut log, &stored)?;
+    epochs::correct_epochs(&mut log, &stored)?;
     match recovered {
         Some(recovered) => recovered.apply_to(&mut log, &snapshots)?,
         None => load_producers_after_clean_shutdown(&options, &mut log, &snapshots)?,
@@ -262,16 +264,6 @@ fn build_log(
         has_unwritten_epoch: false,
         pending_creation: None,
     }
-}
-
-fn correct_epochs(log: &mut Log, stored: &[(i32, i64)]) -> Result<(), Fault> {
-    let mut epochs = log.epochs.clone();
-    epochs.truncate_from_end(log.log_end_offset());
-    epochs.truncate_from_start(log.log_start_offset());
-    if epochs.entries() != stored {
-        log.store_epochs(epochs)?;
-    }
-    Ok(())
 }
 
 /// The files in the directory of a partition.

@@ -1,0 +1,92 @@
+//! Makes the stored leader epochs cover exactly the records of a log that was just opened.
+//!
+//! DeleteRecords shortens the epochs at once, but the log start offset is checkpointed later. After a
+//! crash in between, the deleted records are back without their epochs. A leader would then attribute
+//! them to any older epoch, and miss that a follower has other records at their offsets.
+
+use std::ops::Range;
+
+use crate::base::LeaderEpoch;
+use crate::log::fault::Fault;
+use crate::log::leader_epochs::LeaderEpochs;
+use crate::log::log::Log;
+use crate::log::segment::scan::{SEARCH_CHUNK_BYTES, ScanError};
+
+/// Corrects the epochs of the log, and writes them if they differ from the `stored` ones.
+pub(super) fn correct_epochs(log: &mut Log, stored: &[(i32, i64)]) -> Result<(), Fault> {
+    let (start, end) = (log.log_start_offset(), log.log_end_offset());
+    let mut known = log.epochs.clone();
+    known.truncate_from_end(end);
+    let known = known.entries();
+    let known_from = known.first().map_or(end, |(_, offset)| *offset);
+    let mut epochs = read_epochs(log, start..known_from)?;
+    for (epoch, offset) in known {
+        epochs.assign(LeaderEpoch(epoch), offset);
+    }
+    epochs.truncate_from_start(start);
+    if epochs.entries() != stored {
+        log.store_epochs(epochs)?;
+    }
+    Ok(())
+}
+
+/// Reads the epochs of the batches at these offsets. The scan ends at a damaged batch, and at one
+/// without an epoch, so that a log from before Kafka 0.11 is not read at every start.
+fn read_epochs(log: &Log, offsets: Range<i64>) -> Result<LeaderEpochs, Fault> {
+    let mut epochs = LeaderEpochs::default();
+    if offsets.is_empty() {
+        return Ok(epochs);
+    }
+    let segments = &log.segments;
+    let above = segments.partition_point(|it| it.base_offset <= offsets.start);
+    for segment in &segments[above.saturating_sub(1)..] {
+        if segment.base_offset >= offsets.end || segment.size() == 0 {
+            continue;
+        }
+        let mut scan = segment.scan_near(offsets.start, SEARCH_CHUNK_BYTES)?;
+        loop {
+            let header = match scan.next() {
+                Ok(Some(batch)) => batch.header,
+                Ok(None) => break,
+                Err(ScanError::Corrupt { .. }) => None,
+                Err(ScanError::Fault(fault)) => return Err(fault),
+            };
+            let Some(header) =
+                header.filter(|it| it.partition_leader_epoch >= 0 && it.base_offset < offsets.end)
+            else {
+                return Ok(epochs);
+            };
+            let epoch = LeaderEpoch(header.partition_leader_epoch);
+            epochs.assign(epoch, header.base_offset);
+        }
+    }
+    Ok(epochs)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::testkit::{batch, client_append, reopen, small_segments};
+    use crate::os::disk::TempDir;
+
+    /// Found by seed 3927 of the simulated clusters.
+    #[test]
+    fn deleted_records_that_return_after_a_crash_have_their_epochs() {
+        // The offsets are inside a batch, at the start of an epoch, and at the log end.
+        for deleted_until in [5, 20, 35, 60] {
+            let dir = TempDir::new();
+            let mut log = reopen(dir.path(), small_segments(), false, 0);
+            for epoch in [1, 1, 4, 4, 4, 7] {
+                log.start_leader_epoch(LeaderEpoch(epoch), log.log_end_offset())
+                    .unwrap();
+                log.append(&batch(10, 60), client_append(epoch)).unwrap();
+            }
+            log.advance_log_start_offset(deleted_until).unwrap();
+            drop(log);
+
+            let log = reopen(dir.path(), small_segments(), true, 60);
+            assert_eq!(log.log_start_offset(), 0);
+            assert_eq!(log.epochs.entries(), [(1, 0), (4, 20), (7, 50)]);
+        }
+    }
+}
