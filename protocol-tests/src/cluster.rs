@@ -4,7 +4,7 @@
 //! Nodes have the ids 1, 2, 3 and so on. Each is a [`Broker`], so the helpers for clients and tools
 //! accept it. All options but roles, listeners and voters have Kafka's defaults unless a test sets them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -19,6 +19,7 @@ use nix::sys::signal::Signal;
 use uuid::Uuid;
 
 use crate::broker::{CLUSTER_ID, binary, free_port};
+use crate::link::Link;
 use crate::log_dirs::paths_in;
 use crate::process::run;
 use crate::topics::create_request;
@@ -76,6 +77,8 @@ pub struct Cluster {
     discovery: Discovery,
     has_tls_between_nodes: bool,
     frozen: BTreeSet<i32>,
+    /// The proxies by the ids of a node and of the controller that it reaches through them.
+    links: BTreeMap<(i32, i32), Link>,
 }
 
 struct Node {
@@ -117,6 +120,7 @@ impl Cluster {
             discovery: Discovery::StaticVoters,
             has_tls_between_nodes: false,
             frozen: BTreeSet::new(),
+            links: BTreeMap::new(),
         };
         cluster.configure();
         cluster
@@ -139,6 +143,36 @@ impl Cluster {
         certificates::create(&self.node(1).tls_directory());
         self.has_tls_between_nodes = true;
         self.configure();
+    }
+
+    /// Puts a proxy between each node and each other controller, before the first start. Only nodes
+    /// with `controller.quorum.voters` keep using them; others get the addresses from the leader.
+    pub fn use_links(&mut self) {
+        for from in self.ids() {
+            for to in self.controllers().into_iter().filter(|to| *to != from) {
+                let link = Link::to(&self.node(to).controller_address());
+                self.links.insert((from, to), link);
+            }
+        }
+        self.configure();
+    }
+
+    /// The proxy through which the node `from` reaches the controller `to`.
+    #[track_caller]
+    pub fn link(&self, from: i32, to: i32) -> &Link {
+        self.links.get(&(from, to)).expect("use_links was called")
+    }
+
+    /// The proxies of all connections from a node to controllers, and to its own controller.
+    pub fn links_of(&self, id: i32) -> Vec<&Link> {
+        let links = self.links.iter();
+        let links = links.filter(|((from, to), _)| [*from, *to].contains(&id));
+        links.map(|(_, link)| link).collect()
+    }
+
+    /// The proxies between all nodes and controllers.
+    pub fn links(&self) -> Vec<&Link> {
+        self.links.values().collect()
     }
 
     fn configure(&mut self) {
@@ -181,7 +215,10 @@ impl Cluster {
             Discovery::InitialControllers => false,
         };
         if has_voters {
-            let voters = self.list_controllers(|id, address| format!("{id}@{address}"));
+            let voters = self.list_controllers(|to, address| {
+                let link = self.links.get(&(id, to));
+                format!("{to}@{}", link.map_or(address, Link::address))
+            });
             format!("controller.quorum.voters={voters}\n")
         } else {
             format!(
