@@ -1,10 +1,11 @@
 //! The assignment of replicas to log directories, and log directories that fail (KIP-858).
 
-use std::collections::HashSet;
+use std::collections::BTreeMap;
 
 use tracing::warn;
 
 use crate::base::{DirectoryId, NodeId, TopicId};
+use crate::metadata::image::brokers::EMPTY;
 use crate::metadata::record::Record;
 use crate::metadata::version::MetadataVersion;
 use crate::protocol::error::ErrorCode;
@@ -55,7 +56,7 @@ impl ControllerState {
         }
         let mut records = Vec::new();
         let mut reply = Vec::new();
-        let mut gone = HashSet::new();
+        let mut gone = BTreeMap::new();
         for (directory, topics) in &request.directories {
             let broker = self.image.brokers.registration(id);
             let online = broker.is_some_and(|b| b.has_online_directory(*directory));
@@ -64,7 +65,7 @@ impl ControllerState {
                 let results = indexes.iter().map(|index| {
                     let result = self.assign_replica(id, *directory, *topic, *index, &mut records);
                     if result == ErrorCode::None && !online {
-                        gone.insert((*topic, *index));
+                        gone.insert((*topic, *index), *directory);
                     }
                     (*index, result)
                 });
@@ -100,14 +101,20 @@ impl ControllerState {
         ErrorCode::None
     }
 
-    fn remove_from_isr_of(&self, id: NodeId, partitions: &HashSet<(TopicId, i32)>) -> Vec<Record> {
-        let found = partitions.iter().filter_map(|(topic, index)| {
+    fn remove_from_isr_of(
+        &self,
+        id: NodeId,
+        partitions: &BTreeMap<(TopicId, i32), DirectoryId>,
+    ) -> Vec<Record> {
+        let found = partitions.iter().filter_map(|((topic, index), directory)| {
             let topic = self.image.topics.topic_by_id(*topic)?;
-            Some((topic, *index, topic.partitions.get(index)?))
+            Some((topic, *index, topic.partitions.get(index)?, *directory))
         });
-        let changes = found.filter_map(|(topic, index, partition)| {
+        let changes = found.filter_map(|(topic, index, partition, directory)| {
             self.build_partition_change(topic, index, partition, |change| {
                 change.transition = BrokerTransition::removing(id);
+                // A replica without its log also leaves the eligible leader replicas.
+                change.transition.broker_with_unclean_shutdown = (directory == EMPTY).then_some(id);
                 change.election = self.election_for_topic(&topic.name);
                 change.isr.retain(|replica| *replica != id);
             })

@@ -3,11 +3,12 @@
 //!
 //! A leader must be a live replica. It is searched for in this order: in the ISR; in the ELR if the
 //! ISR is empty; the last known leader if both are empty, which is an unclean election; any replica
-//! if unclean elections are enabled (KIP-966).
+//! if unclean elections are enabled (KIP-966), but last of all one that has lost its log.
 
 use std::collections::{BTreeSet, HashMap};
 
 use crate::base::{DirectoryId, NodeId, TopicId};
+use crate::metadata::image::brokers::EMPTY;
 use crate::metadata::image::topics::{LeaderRecovery, Partition};
 use crate::metadata::record::{NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord};
 
@@ -107,6 +108,10 @@ impl PartitionChangeBuilder<'_> {
             elr.retain(|id| *id != leader);
         }
         record.leader = leader;
+        if !self.may_lead(leader) && self.has_lost_log(leader) {
+            let directory = self.state.default_directory(leader);
+            self.new_directories.insert(leader, directory);
+        }
         if is_unclean {
             // After an unclean election, records that only other replicas have are lost.
             record.isr = Some(vec![leader]);
@@ -133,7 +138,27 @@ impl PartitionChangeBuilder<'_> {
         {
             return (*leader, true);
         }
-        (NO_LEADER, false)
+        self.empty_leader()
+            .map_or((NO_LEADER, false), |leader| (leader, true))
+    }
+
+    /// The replica without a log that an unclean election falls back on. While brokers come and go,
+    /// one with records may be about to return, so only a request or the periodic election does that.
+    fn empty_leader(&self) -> Option<NodeId> {
+        let mut replicas = self.replicas.iter().copied();
+        let may_wait = self.transition != BrokerTransition::default()
+            && !replicas.clone().all(|id| self.has_lost_log(id));
+        if self.election != Election::Unclean || may_wait {
+            return None;
+        }
+        let any_directory = || std::iter::once(DirectoryId::UNASSIGNED);
+        replicas.find(|id| {
+            self.has_lost_log(*id) && self.state.may_lead(self.transition, *id, any_directory())
+        })
+    }
+
+    fn has_lost_log(&self, id: NodeId) -> bool {
+        self.partition.directory(id) == Some(EMPTY)
     }
 
     fn is_valid_leader(&self, id: NodeId, elr: &[NodeId]) -> bool {

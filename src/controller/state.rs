@@ -70,7 +70,7 @@ pub(super) struct DeferredRegistrations {
 
 /// The broker whose state is about to change, for leader elections that already take this change
 /// into account. The metadata image does not contain the change yet.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct BrokerTransition {
     /// The broker that leaves the ISR of its partitions and may not become a leader.
     pub(super) broker_to_remove: Option<NodeId>,

@@ -21,6 +21,9 @@ use crate::os::clock;
 /// Minimum time between two log messages about refused operations.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The time in which the partitions of a new topic can share an early checkpoint.
+const EARLY_CHECKPOINT_DELAY: Duration = Duration::from_millis(20);
+
 /// The queue between partitions and the background maintenance.
 #[derive(Debug, Default)]
 pub(crate) struct BackgroundWork {
@@ -88,6 +91,7 @@ pub(crate) struct DueWork {
     pub(crate) failed: Vec<(TopicPartition, FailedOperation)>,
     pub(crate) deletions: Vec<PendingDeletion>,
     pub(crate) retry_log_creation: bool,
+    pub(crate) checkpoint_high_watermarks: bool,
 }
 
 /// Maintenance work with the time at which it is due.
@@ -100,6 +104,7 @@ struct Schedule {
     /// The number of deletions so far, which makes the keys in `deletions` unique.
     deletion_count: u64,
     retry_log_creation_at: Option<Instant>,
+    high_watermarks_at: Option<Instant>,
 }
 
 impl Schedule {
@@ -107,7 +112,12 @@ impl Schedule {
     fn next(&self) -> Option<Instant> {
         let removal = self.deletions.first_key_value().map(|((at, _), _)| *at);
         let flush = self.timed_flushes.next();
-        let times = [removal, flush, self.retry_log_creation_at];
+        let times = [
+            removal,
+            flush,
+            self.retry_log_creation_at,
+            self.high_watermarks_at,
+        ];
         times.into_iter().flatten().min()
     }
 }
@@ -120,6 +130,13 @@ impl BackgroundWork {
         {
             self.new_work.notify_one();
         }
+    }
+
+    /// Has the high watermarks written ahead of their interval.
+    pub(super) fn request_high_watermark_checkpoint(&self) {
+        let at = clock::now() + EARLY_CHECKPOINT_DELAY;
+        self.schedule.lock().high_watermarks_at.get_or_insert(at);
+        self.new_work.notify_one();
     }
 
     pub(crate) fn request_flush(&self, topic_partition: &TopicPartition) {
@@ -244,6 +261,8 @@ impl BackgroundWork {
             taken.deletions.push(removal.remove());
         }
         taken.retry_log_creation = due.retry_log_creation_at.take_if(|at| *at <= now).is_some();
+        taken.checkpoint_high_watermarks =
+            due.high_watermarks_at.take_if(|at| *at <= now).is_some();
         taken
     }
 }

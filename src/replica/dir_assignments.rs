@@ -10,7 +10,7 @@ use super::isr::LeaderAndIsr;
 use super::manager::ReplicaManager;
 use super::partition::Partition;
 use crate::base::{DirectoryId, TopicId};
-use crate::metadata::image::brokers::LOST;
+use crate::metadata::image::brokers::{EMPTY, LOST};
 
 /// The log directories of replicas and the failed log directories to report to the controller.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -55,6 +55,9 @@ impl ReplicaManager {
         }
         drop(unreported);
         let assignment = |key: PartitionKey| {
+            if self.lost_logs.lock().contains_key(&key) {
+                return Some((key.0, key.1, EMPTY));
+            }
             let is_withdrawn = self.withdrawn_creations.lock().remove(&key);
             let Some(partition) = self.partition(key.0, key.1) else {
                 return is_withdrawn.then_some((key.0, key.1, LOST));

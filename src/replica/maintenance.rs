@@ -90,7 +90,7 @@ impl ReplicaManager {
             self.retry_log_creation();
         }
         let mut failed = Vec::new();
-        if due_checkpoints.high_watermarks {
+        if due_checkpoints.high_watermarks || due.checkpoint_high_watermarks {
             failed.extend(self.checkpoint_high_watermarks());
         }
         if due_checkpoints.recovery_points {

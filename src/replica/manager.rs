@@ -1,6 +1,6 @@
 //! `ReplicaManager` owns the log directories and all partitions that have a replica on this node.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
@@ -13,7 +13,7 @@ use super::config::duration_from_ms;
 use super::fault::PartitionFault;
 use super::partition::Partition;
 use super::replica_move::MoveQueue;
-use crate::base::{FastMap, LeaderEpoch, NodeId, TopicId};
+use crate::base::{FastMap, LeaderEpoch, NodeId, TopicId, TopicPartition};
 use crate::config::options::Options;
 use crate::log::dirs::LogDirs;
 use crate::log::dirs::log_dir::DeletedDir;
@@ -43,7 +43,9 @@ pub(crate) struct ReplicaManager {
     pub(super) failed_creations: Mutex<HashSet<(TopicId, i32)>>,
     /// Those of them that the next report names as lost, so that another replica becomes the leader.
     pub(super) withdrawn_creations: Mutex<HashSet<(TopicId, i32)>>,
-    /// Partitions whose log directory is offline.
+    /// Replicas whose log is lost, until the metadata records that.
+    pub(super) lost_logs: Mutex<HashMap<(TopicId, i32), TopicPartition>>,
+    /// Partitions whose log is missing, damaged or in an offline directory.
     pub(super) offline_partitions: RwLock<HashSet<(TopicId, i32)>>,
     /// Whether the startup has loaded all existing logs.
     pub(super) is_loaded: AtomicBool,
@@ -65,6 +67,7 @@ impl ReplicaManager {
             effective_image: watch::Sender::default(),
             failed_creations: Mutex::default(),
             withdrawn_creations: Mutex::default(),
+            lost_logs: Mutex::default(),
             offline_partitions: RwLock::default(),
             is_loaded: AtomicBool::new(false),
             cleaner_stats: Mutex::default(),

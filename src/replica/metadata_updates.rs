@@ -17,7 +17,7 @@ use crate::log::dirs::CreateLogError;
 use crate::log::dirs::log_dir::NewLog;
 use crate::metadata::changes::Changes;
 use crate::metadata::image::MetadataImage;
-use crate::metadata::image::brokers::LOST;
+use crate::metadata::image::brokers::{EMPTY, LOST};
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::metadata::image::topics::{self, Topic};
 use crate::metadata::names;
@@ -56,6 +56,7 @@ impl ReplicaManager {
         for (topic, index, _) in elsewhere {
             has_removed |= self.leave(topic, index);
         }
+        has_removed |= self.forget_reported_logs(image);
         if has_removed {
             let failed = self.dirs.sync();
             self.handle_failed_dirs(failed);
@@ -156,8 +157,9 @@ impl ReplicaManager {
         if self
             .dirs
             .is_damaged(&topic_partition, topic.id, assigned_dir)
+            || self.lost_logs.lock().contains_key(&key)
         {
-            // Loading has already logged the damage. An empty log would hide the records that are
+            // Loading has already logged the cause. An empty log would hide the records that are
             // left.
             self.offline_partitions.write().insert(key);
             return None;
@@ -165,7 +167,10 @@ impl ReplicaManager {
         let has_withdrawn_without_log =
             assigned_dir == Some(LOST) && self.failed_creations.lock().contains(&key);
         if !has_withdrawn_without_log && !self.may_create_log(&topic_partition, registration) {
-            if self.offline_partitions.write().insert(key) {
+            let is_news = self.offline_partitions.write().insert(key);
+            if is_news && assigned_dir == Some(EMPTY) {
+                error!(partition = %topic_partition, "the log of a replica is still missing, it waits for another leader or an unclean election");
+            } else if is_news {
                 // An empty log in another directory would hide acknowledged records.
                 error!(partition = %topic_partition, directory = ?assigned_dir, "the log directory of the partition is offline");
             }
@@ -228,7 +233,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Whether the log exists or may be created: not while it could exist in an offline directory.
+    /// Whether the log exists or may be created: not while it could exist in an offline directory,
+    /// or could be elected in place of a lost one.
     fn may_create_log(
         &self,
         topic_partition: &TopicPartition,
@@ -237,13 +243,15 @@ impl ReplicaManager {
         let is_chosen =
             |id: &DirectoryId| *id != DirectoryId::UNASSIGNED && *id != DirectoryId::MIGRATING;
         let is_here = self.dirs.log(topic_partition).is_some();
-        // After a disk was replaced, the leader has the records, and this replica cannot be elected
-        // before it has fetched them.
-        let is_electable =
-            registration.isr.contains(&self.node) || registration.elr.contains(&self.node);
-        let can_be_fetched = registration.has_leader() && !is_electable;
+        let can_be_fetched = self.can_copy_from_leader(registration);
         match assigned_dir(registration, self.node).filter(is_chosen) {
             Some(id) if self.dirs.dir(id).is_some() => true,
+            // As in Kafka, one more restart brings back a partition that has no other replica.
+            Some(EMPTY) => {
+                let is_restart =
+                    !self.is_loaded.load(Ordering::Acquire) && !self.dirs.has_offline();
+                is_here || can_be_fetched || (is_restart && registration.replicas.len() == 1)
+            }
             // The replica withdrew because its disk was full, possibly before its log had files.
             Some(LOST) => is_here || (registration.has_leader() && !self.dirs.has_offline()),
             Some(_) => (is_here || can_be_fetched) && !self.dirs.has_offline(),

@@ -5,6 +5,7 @@
 //! - `startup`: loads the existing logs. - `metadata_updates`: applies metadata changes.
 //! - `maintenance`, `background_work`: checkpoints, flushes, file removals, and their queue.
 //! - `failed_dirs`: takes failed log directories offline.
+//! - `lost_logs`: keeps replicas that have lost their log from leading.
 //! - `dir_moves`, `replica_move`: move replicas between log directories. - `dir_assignments`: reports
 //!   the log directory of each replica to the controller.
 //!
@@ -51,6 +52,7 @@ pub(crate) mod follower_progress;
 mod isr;
 mod leadership;
 mod log_cleaner;
+mod lost_logs;
 mod maintenance;
 pub(crate) mod manager;
 mod metadata_updates;

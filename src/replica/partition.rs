@@ -320,8 +320,15 @@ impl Partition {
 
     fn carry_out(&self, effects: Effects, leadership: MutexGuard<'_, Leadership>) {
         let high_watermark = leadership.high_watermark();
+        let has_first_commit = effects.high_watermark_moved
+            && self.high_watermark() == 0
+            && leadership.state().replicas.len() > 1;
         self.high_watermark.store(high_watermark, Ordering::Release);
         drop(leadership);
+        if has_first_commit {
+            // Only the checkpoint distinguishes a removed log from one that never had records.
+            self.background.request_high_watermark_checkpoint();
+        }
         if effects.high_watermark_moved || effects.low_watermark_may_have_moved {
             self.waiters.wake_all();
         }

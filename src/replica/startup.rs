@@ -1,6 +1,7 @@
 //! Loads the existing logs at startup: recovers them, decides which log is used if a partition has
 //! two, and resumes moves between log directories.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -50,7 +51,8 @@ impl ReplicaManager {
             self.resolve_duplicate_log(image, duplicate);
         }
         let resumable_moves = self.open_future_logs(image, loaded.futures);
-        self.set_aside_stray_logs(image);
+        let strays = self.set_aside_stray_logs(image);
+        self.find_lost_logs(image, &strays);
         self.update_partitions(image, image.partitions_on_broker(self.node).collect());
         self.handle_failed_dirs(self.dirs.correct_checkpoints());
         self.dirs.forget_previous();
@@ -67,7 +69,8 @@ impl ReplicaManager {
         info!(logs = self.dirs.logs().len(), ?took, "the logs are open");
     }
 
-    fn set_aside_stray_logs(&self, image: &MetadataImage) {
+    fn set_aside_stray_logs(&self, image: &MetadataImage) -> HashSet<TopicPartition> {
+        let mut strays = HashSet::new();
         for (topic_partition, log) in self.dirs.logs() {
             let known = self.find_local_replica(image, &topic_partition, log.topic_id);
             if known.is_none() {
@@ -75,8 +78,10 @@ impl ReplicaManager {
                 if let Err(fault) = self.dirs.mark_stray(&topic_partition) {
                     error!(partition = %topic_partition, %fault, "cannot set a stray log aside");
                 }
+                strays.insert(topic_partition);
             }
         }
+        strays
     }
 
     /// Decides which log is used when a partition has logs in two directories. This happens when

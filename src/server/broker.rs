@@ -101,6 +101,7 @@ impl Broker {
             &replicas,
             lifecycle.failed_directories(),
         );
+        replicas.wait_until_lost_logs_are_reported().await;
         lifecycle.unfence().await;
 
         let listener_tasks = Tasks::new();

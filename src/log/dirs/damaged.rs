@@ -29,8 +29,9 @@ impl LogDirs {
         error!(
             partition = %partition_dir.partition,
             %fault,
-            "a log is damaged and its partition offline: repair or move its directory, then restart \
-             the node"
+            "a log is damaged and its partition offline: stop the node and repair the log, or move its \
+             directory out of the log directory. The replica is then copied from the leader; if it is \
+             the only one, the partition starts empty"
         );
         let partition = &partition_dir.partition;
         self.add_damaged(dir, partition_dir.clone(), dir.previous_offsets(partition));
@@ -105,6 +106,34 @@ impl LogDirs {
                 error!(partition = %partition, %fault, "cannot rename a damaged log to -stray");
                 true
             }
+        }
+    }
+
+    /// Whether a log is empty although the checkpoint of the previous process has flushed records
+    /// beyond its end.
+    pub(crate) fn has_lost_all_segments(&self, partition: &TopicPartition) -> bool {
+        self.log(partition).is_some_and(|log| {
+            let flushed = log.dir.previous_offsets(partition).recovery_point;
+            log.reader.size() == 0 && log.reader.log_end_offset() < flushed
+        })
+    }
+
+    /// Makes checkpoints keep the offsets that the previous process stored for a missing log.
+    pub(crate) fn keep_offsets_of_lost_log(&self, partition: &TopicPartition) {
+        for dir in self.dirs() {
+            let mut offsets = dir.previous_offsets(partition);
+            if dir.has_lost_checkpoints() {
+                // The next checkpoint replaces the missing one as the sign of the loss.
+                offsets.high_watermark = offsets.high_watermark.max(1);
+            }
+            dir.set_unused_log_offsets(partition, Some(offsets));
+        }
+    }
+
+    /// Leaves the offsets of a missing log out of the next checkpoints.
+    pub(crate) fn forget_offsets_of_lost_log(&self, partition: &TopicPartition) {
+        for dir in self.dirs() {
+            dir.set_unused_log_offsets(partition, None);
         }
     }
 

@@ -186,6 +186,18 @@ impl LogDir {
         self.previous_offsets(partition).high_watermark
     }
 
+    /// Whether the checkpoints of the previous process show that a log here had records.
+    pub(crate) fn has_checkpointed_records(&self, partition: &TopicPartition) -> bool {
+        let offsets = self.previous_offsets(partition);
+        offsets.recovery_point > 0 || offsets.high_watermark > 0
+    }
+
+    /// Whether the recovery points are missing, which a clean shutdown writes for every log.
+    pub(crate) fn has_lost_checkpoints(&self) -> bool {
+        self.clean_broker_epoch.is_some()
+            && !self.cache.disk().exists(&self.path.join(RECOVERY_POINTS))
+    }
+
     /// Drops the checkpoints of the previous process after all logs are open.
     pub(super) fn forget_previous(&self) {
         *self.previous.lock() = PreviousCheckpoints::default();

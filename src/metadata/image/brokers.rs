@@ -79,6 +79,7 @@ impl BrokerRegistration {
         directory == DirectoryId::UNASSIGNED
             || directory == DirectoryId::MIGRATING
             || (directory != LOST
+                && directory != EMPTY
                 && (self.directories.is_empty() || self.directories.contains(&directory)))
     }
 
@@ -95,6 +96,10 @@ impl BrokerRegistration {
 /// The directory id of a replica whose log directory is offline (DirectoryId.LOST).
 pub(crate) const LOST: DirectoryId =
     DirectoryId(Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]));
+
+/// The directory id of a replica that has lost its log, on a broker that could create an empty one.
+/// Apache Kafka takes it for an offline directory.
+pub(crate) const EMPTY: DirectoryId = DirectoryId(Uuid(*b"barnabas-no-log!"));
 
 impl Brokers {
     /// The brokers whose registrations differ from those of an earlier image.

@@ -1,0 +1,128 @@
+//! Keeps a replica that has lost its log from leading with an empty one, which would make all other
+//! replicas truncate theirs. A log is lost if its disk was replaced or its files were removed.
+//!
+//! ```text
+//!        found at the start             in the metadata       another replica leads, an unclean
+//! log ──────────────────────> lost ─────────────────────> EMPTY ──────────────────────────────> log
+//!                                                              election, or the log is put back
+//! ```
+//!
+//! The broker stays fenced until the metadata names [`EMPTY`] as the directory of such a replica.
+//! Until then its checkpoints keep the offsets of the log, so that a crash does not hide the loss.
+
+use std::collections::HashSet;
+
+use tracing::{error, warn};
+
+use super::manager::ReplicaManager;
+use crate::base::{DirectoryId, TopicPartition};
+use crate::metadata::image::MetadataImage;
+use crate::metadata::image::brokers::{EMPTY, LOST};
+use crate::metadata::image::topics;
+use crate::metadata::names;
+use crate::metadata::version::MetadataVersion;
+
+impl ReplicaManager {
+    /// Waits until the controller can no longer elect a replica in place of its lost log.
+    pub(crate) async fn wait_until_lost_logs_are_reported(&self) {
+        let mut images = self.effective_image.subscribe();
+        // The wait cannot fail: the manager owns the sender.
+        let _ = images.wait_for(|_| self.lost_logs.lock().is_empty()).await;
+    }
+
+    /// Finds the lost logs at the start, and queues their report. The checkpoints of `strays` belong
+    /// to earlier topics with the same name.
+    pub(super) fn find_lost_logs(&self, image: &MetadataImage, strays: &HashSet<TopicPartition>) {
+        if image.features.metadata_version() < MetadataVersion::DIRECTORIES {
+            return;
+        }
+        for (topic, index, registration) in image.partitions_on_broker(self.node) {
+            let name = TopicPartition::new(topic.name.clone(), index);
+            let is_only_replica = registration.replicas.len() == 1;
+            if !is_only_replica {
+                self.delete_emptied_log(&name);
+            }
+            if self.dirs.log(&name).is_some() || self.dirs.has_damaged(&name) {
+                continue;
+            }
+            let directory = registration.directory(self.node);
+            if directory == Some(EMPTY) && is_only_replica {
+                warn!(partition = %name, "the log of the only replica is still missing after a restart, the partition continues without its records");
+            }
+            let is_disk_gone = directory.is_some_and(|id| self.is_replaced_dir(id));
+            let is_removed = !strays.contains(&name) && self.had_records(&name);
+            if directory == Some(EMPTY) || !(is_disk_gone || is_removed) {
+                continue;
+            }
+            if self.can_copy_from_leader(registration) {
+                if is_removed {
+                    warn!(partition = %name, "the log of a replica is missing, it is copied from the leader");
+                }
+            } else if is_only_replica && directory.is_some_and(|id| self.is_usable_dir(id)) {
+                warn!(partition = %name, "the log of the only replica is missing, the partition continues without its records");
+            } else {
+                error!(
+                    partition = %name,
+                    "the log of a replica is missing, so it cannot lead: if no other replica is \
+                     elected, put the log back and restart the node, or accept the loss of records \
+                     with `kafka-leader-election --election-type unclean`"
+                );
+                self.dirs.keep_offsets_of_lost_log(&name);
+                self.lost_logs.lock().insert((topic.id, index), name);
+                self.background.dir_assignments.insert((topic.id, index));
+            }
+        }
+    }
+
+    /// Forgets the lost logs that `image` records as such, or no longer assigns to this node.
+    /// Returns whether there were any. Their offsets must then leave the checkpoints before a new
+    /// log is created.
+    pub(super) fn forget_reported_logs(&self, image: &MetadataImage) -> bool {
+        let mut lost = self.lost_logs.lock();
+        let reported = lost.extract_if(|(topic, index), _| {
+            let registration = image.partition_by_id(*topic, *index);
+            let directory = registration.and_then(|it| it.directory(self.node));
+            directory.is_none_or(|id| id == EMPTY)
+        });
+        let reported: Vec<_> = reported.collect();
+        for (_, name) in &reported {
+            self.dirs.forget_offsets_of_lost_log(name);
+        }
+        !reported.is_empty()
+    }
+
+    /// Whether another replica leads, and this one cannot be elected before it has caught up.
+    pub(super) fn can_copy_from_leader(&self, registration: &topics::Partition) -> bool {
+        registration.has_leader()
+            && !registration.isr.contains(&self.node)
+            && !registration.elr.contains(&self.node)
+    }
+
+    fn had_records(&self, name: &TopicPartition) -> bool {
+        self.dirs.dirs().iter().any(|dir| {
+            // Partitions of internal topics have no directory before their first record.
+            dir.has_checkpointed_records(name)
+                || (dir.has_lost_checkpoints() && !names::is_internal_topic(&name.topic))
+        })
+    }
+
+    /// Whether a directory in the metadata is none of this node's, not even an offline one.
+    fn is_replaced_dir(&self, id: DirectoryId) -> bool {
+        !self.is_usable_dir(id) && !self.dirs.has_offline()
+    }
+
+    fn is_usable_dir(&self, id: DirectoryId) -> bool {
+        (id.is_reserved() && id != LOST) || self.dirs.dir(id).is_some()
+    }
+
+    /// Deletes a log whose segments were removed, so that it counts as missing.
+    fn delete_emptied_log(&self, name: &TopicPartition) {
+        if !self.dirs.has_lost_all_segments(name) {
+            return;
+        }
+        match self.dirs.delete(name) {
+            Ok(deleted) => deleted.into_iter().for_each(|it| self.delete_dir_later(it)),
+            Err(fault) => self.background.report_fault(name, &fault),
+        }
+    }
+}
