@@ -2,13 +2,16 @@
 
 use std::fs;
 
+use bytes::Bytes;
 use kafka_protocol::messages::ElectLeadersRequest;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
+use kafka_protocol::records::{Record, RecordBatchDecoder};
 use protocol_tests::cluster::{Cluster, QUICK_FAILOVER};
-use protocol_tests::log_dirs::{checkpoint_offset, paths_in};
+use protocol_tests::log_dirs::{checkpoint_offset, compacted_up_to, paths_in};
 use protocol_tests::replicas::UNCLEAN;
 use protocol_tests::skip_unless_barnabas;
-use protocol_tests::wire::{Connection, topic_name};
+use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
+use protocol_tests::wire::{Connection, encode_batch, fetch, record, topic_name};
 
 const TWO_IN_SYNC: &[(&str, &str)] = &[("min.insync.replicas", "2")];
 
@@ -119,4 +122,148 @@ fn an_unclean_election_takes_an_empty_replica_last() {
     fs::rename(away.join("restored"), dir.join("restored-0")).unwrap();
     cluster.restart(1);
     assert_eq!(cluster.equal_replicas("restored").values(), ["old", "new"]);
+}
+
+/// All brokers have the compacted topic `t`, and broker 1 coordinates an open transaction in it.
+fn cluster_with_open_transaction() -> (Cluster, TransactionalProducer) {
+    let mut cluster = Cluster::prepare_three_brokers(&[
+        ("log.cleaner.backoff.ms", "20"),
+        ("transaction.state.log.replication.factor", "1"),
+        ("transaction.state.log.min.isr", "1"),
+        ("transaction.state.log.num.partitions", "1"),
+    ]);
+    cluster.start_nodes(&[1, 4]);
+    let mut client = cluster.connect(1);
+    let mut producer = TransactionalProducer::init(&mut client, "p", TransactionVersion::V2);
+    cluster.start_all();
+    let options = [
+        ("cleanup.policy", "compact"),
+        ("delete.retention.ms", "1"),
+        ("segment.ms", "1"),
+        ("min.cleanable.dirty.ratio", "0"),
+    ];
+    cluster.create_topic_on("t", &[&[1, 2, 3]], &options);
+    write_key(&cluster, "deleted", Some("deleted"));
+    producer.send(&mut client, "t", 0, "aborted");
+    (cluster, producer)
+}
+
+/// Writes to the leader of `t`, and returns the offset.
+fn write_key(cluster: &Cluster, key: &'static str, value: Option<&'static str>) -> i64 {
+    let batch = encode_batch(&[Record {
+        key: Some(Bytes::from(key)),
+        value: value.map(Bytes::from),
+        ..record(0, b"")
+    }]);
+    let mut leader = cluster.connect(cluster.leader("t", 0));
+    let (error, offset) = leader.try_produce_batch("t", batch);
+    assert_eq!(error, 0);
+    offset
+}
+
+/// Lets brokers 1 and 3 compact `t` often enough to remove a transaction and then its marker.
+fn compact_repeatedly(cluster: &Cluster) {
+    for _ in 0..4 {
+        let offset = write_key(cluster, "filler", Some("filler"));
+        cluster.wait_until("the log is compacted", || {
+            write_key(cluster, "filler", Some("filler"));
+            [1, 3]
+                .iter()
+                .all(|id| compacted_up_to(cluster.node(*id), "t") > offset)
+        });
+    }
+}
+
+/// The records of `t` as its leader returns them with `read_committed`, without aborted ones.
+fn committed_records(cluster: &Cluster) -> Vec<Record> {
+    let mut leader = cluster.connect(cluster.leader("t", 0));
+    let (mut records, mut offset) = (Vec::new(), 0);
+    loop {
+        let request = fetch("t", offset).with_isolation_level(1);
+        let mut response = leader.call(12, &request.with_max_wait_ms(0));
+        let row = response.responses[0].partitions.remove(0);
+        assert_eq!(
+            row.last_stable_offset, row.high_watermark,
+            "a transaction hangs"
+        );
+        if offset >= row.high_watermark {
+            return records;
+        }
+        let aborted = row.aborted_transactions.unwrap_or_default();
+        let batches = RecordBatchDecoder::decode_all(&mut row.records.unwrap_or_default());
+        let fetched: Vec<_> = batches
+            .unwrap()
+            .into_iter()
+            .flat_map(|it| it.records)
+            .collect();
+        offset = fetched.last().map_or(offset, |it| it.offset) + 1;
+        let is_aborted = |it: &Record| aborted.iter().any(|txn| txn.first_offset == it.offset);
+        records.extend(fetched.into_iter().filter(|it| !is_aborted(it)));
+    }
+}
+
+/// The last value of a key.
+fn value_of(records: &[Record], key: &'static str) -> Option<Bytes> {
+    let mut records = records.iter().rev();
+    records.find(|it| it.key == Some(key.into()))?.value.clone()
+}
+
+#[test]
+fn markers_and_tombstones_wait_for_a_replica_that_is_away() {
+    skip_unless_barnabas!();
+    let (mut cluster, mut producer) = cluster_with_open_transaction();
+    cluster.stop(2);
+    producer.abort(&mut cluster.connect(1));
+    write_key(&cluster, "deleted", None);
+    compact_repeatedly(&cluster);
+    // The replica returns to a leader that has compacted its log as a follower.
+    cluster.move_partition("t", &[3, 1, 2]);
+    cluster.restart(2);
+    cluster.move_partition("t", &[2, 1, 3]);
+    write_key(&cluster, "filler", Some("filler"));
+    let records = committed_records(&cluster);
+    assert_eq!(value_of(&records, "key"), None);
+    assert_eq!(value_of(&records, "deleted"), None);
+}
+
+#[test]
+fn a_log_from_a_backup_does_not_commit_an_aborted_transaction() {
+    skip_unless_barnabas!();
+    let (mut cluster, mut producer) = cluster_with_open_transaction();
+    cluster.stop(2);
+    let (log, backup) = (
+        cluster.node(2).log_dir().join("t-0"),
+        cluster.node(2).directory().join("backup"),
+    );
+    fs::create_dir(&backup).unwrap();
+    for file in paths_in(&log) {
+        fs::copy(&file, backup.join(file.file_name().unwrap())).unwrap();
+    }
+    cluster.restart(2);
+    let mut client = cluster.connect(1);
+    producer.abort(&mut client);
+    producer.send(&mut client, "t", 0, "committed");
+    producer.commit(&mut client);
+    cluster.wait_until_in_sync("t");
+    compact_repeatedly(&cluster);
+    let markers = |records: Vec<Record>| records.iter().filter(|it| it.control).count();
+    assert_eq!(
+        markers(committed_records(&cluster)),
+        1,
+        "the abort marker is removed"
+    );
+
+    cluster.stop(2);
+    fs::remove_dir_all(&log).unwrap();
+    fs::rename(&backup, &log).unwrap();
+    // Without further compaction, the aborted record is not hidden by the next one of its key.
+    cluster
+        .node_mut(2)
+        .set_option("log.cleaner.backoff.ms", "600000");
+    cluster.restart(2);
+    cluster.move_partition("t", &[2, 1, 3]);
+    write_key(&cluster, "filler", Some("filler"));
+    let records = committed_records(&cluster);
+    assert!(records.iter().all(|it| it.value != Some("aborted".into())));
+    assert_eq!(value_of(&records, "key"), Some("committed".into()));
 }

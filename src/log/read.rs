@@ -276,6 +276,12 @@ impl LogReader {
         self.shared.config()
     }
 
+    /// The first offset of the oldest transaction that has no marker in this log.
+    pub(crate) fn first_open_txn_offset(&self) -> Option<i64> {
+        let offset = self.shared.first_open_txn_offset.load(Ordering::Acquire);
+        (offset != i64::MAX).then_some(offset)
+    }
+
     /// The last stable offset: all transactions below it are completed, and their markers
     /// replicated. The `high_watermark` must never decrease between calls.
     pub(crate) fn last_stable_offset(&self, high_watermark: i64) -> i64 {

@@ -283,6 +283,7 @@ pub(crate) fn clean_with_callbacks(
     let stable = reader.last_stable_offset(reader.log_end_offset());
     let range = reader.cleanable_range(stable, from, now_ms)?;
     cleaner::clean_log(CleaningJob {
+        keeps_expired: false,
         log,
         range,
         memory: CleanerBuffers {

@@ -98,6 +98,8 @@ pub(super) enum Truncation {
     AtGap(i64),
     /// All records are removed, and the log continues at this offset.
     RestartAt(i64),
+    /// All records are removed, because the leader may no longer have a marker that they need.
+    AfterMissedMarker,
 }
 
 impl Truncation {

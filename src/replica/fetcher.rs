@@ -74,6 +74,8 @@ pub(super) struct Fetcher {
 struct Followed {
     partition: Arc<Partition>,
     position: FollowerPosition,
+    /// The records from this offset on were fetched in the current leader epoch.
+    first_fetched_offset: i64,
     state: FetchState,
 }
 
@@ -152,6 +154,7 @@ impl Fetcher {
             let followed = Followed {
                 partition,
                 position,
+                first_fetched_offset: position.log_end_offset,
                 state: FetchState::new(),
             };
             self.partitions.insert(key, followed);
@@ -247,6 +250,16 @@ impl Fetcher {
         for (key, fetched) in results {
             let followed = &self.partitions[&key];
             let (partition, position) = (followed.partition.clone(), followed.position);
+            let first_fetched = followed.first_fetched_offset;
+            if let Fetched::Records(records) = &fetched
+                && partition
+                    .misses_marker(&position, first_fetched, &records.batches)
+                    .await
+            {
+                self.truncate(key, Some(Truncation::AfterMissedMarker))
+                    .await;
+                continue;
+            }
             match fetched {
                 Fetched::Records(records) => {
                     writes.push(
@@ -318,6 +331,7 @@ impl Fetcher {
             return;
         };
         it.position = position;
+        it.first_fetched_offset = it.first_fetched_offset.min(position.log_end_offset);
         let Err(cause) = result else { return };
         let (partition, leader) = (&it.partition.name, self.id.leader);
         match it.state.fail(self.config.backoff_max, clock::now()) {

@@ -55,6 +55,10 @@ impl LeaderAndIsr {
         self.limits.min_in_sync.min(self.replicas.len())
     }
 
+    pub(super) fn has_all_in_sync(&self) -> bool {
+        self.replicas.iter().all(|id| self.isr.contains(id))
+    }
+
     /// Whether enough replicas are in sync for acks=all.
     pub(crate) fn has_min_isr(&self) -> bool {
         self.isr.len() >= self.required_in_sync()

@@ -273,6 +273,7 @@ impl ReplicaManager {
             range: *part,
             memory: memory_per_thread(&self.options.current().config),
             now_ms: clock::wall_ms(),
+            keeps_expired: !partition.leader_and_isr().has_all_in_sync(),
             throttle: &mut |bytes| {
                 let throttled = progress.add_bytes(bytes, partition);
                 if throttled > 0 {

@@ -22,6 +22,7 @@
 //! - `replication`: assigns partitions to fetchers. - `fetcher`: fetches from one leader.
 //! - `fetch_state`: decides when to fetch and where to truncate.
 //! - `follower_append`, `truncation`, `compaction_lock`: change the log of a follower.
+//! - `missed_markers`: finds transactions whose marker was compacted away before a follower had it.
 //! - `withdrawal`: decides when a replica that cannot write leaves the ISR.
 //! - `replication_stats`: the values of metrics.
 //!
@@ -56,6 +57,7 @@ mod lost_logs;
 mod maintenance;
 pub(crate) mod manager;
 mod metadata_updates;
+mod missed_markers;
 pub(crate) mod partition;
 mod partition_rounds;
 mod producer_expiry;

@@ -94,6 +94,8 @@ impl Partition {
                 log.truncate_to(log.batch_start_at(offset)?, now_ms)?
             }
             Truncation::RestartAt(offset) => log.truncate_fully_and_start_at(offset, now_ms)?,
+            // No snapshot of producers survives at offset 0.
+            Truncation::AfterMissedMarker => log.truncate_fully_and_start_at(0, now_ms)?,
         };
         if !deleted_files.is_empty() {
             self.delete_files_later(deleted_files);
@@ -113,6 +115,8 @@ impl Partition {
         let high_watermark = offsets.high_watermark;
         if matches!(truncation, Truncation::AtGap(_)) {
             info!(partition = %self.name, from, to, "truncated the log at a gap that a power loss may have left");
+        } else if truncation == Truncation::AfterMissedMarker {
+            warn!(partition = %self.name, from, "the leader may have compacted the marker of an open transaction away, the whole log is copied again");
         } else if to < high_watermark {
             warn!(partition = %self.name, from, to, high_watermark, "truncated committed records, which the leader does not have");
         } else if to < from {

@@ -41,6 +41,9 @@ pub(crate) struct CleaningJob<'a> {
     pub(crate) range: CleanableRange,
     pub(crate) memory: CleanerBuffers,
     pub(crate) now_ms: i64,
+    /// Whether tombstones and transaction markers stay beyond their delete horizon, because a
+    /// replica may not have copied them yet.
+    pub(crate) keeps_expired: bool,
     /// Called with the number of bytes read and written. It may sleep to limit the rate, or stop
     /// the compaction.
     pub(crate) throttle: &'a mut dyn FnMut(u64) -> CleaningSignal,
@@ -166,6 +169,7 @@ pub(crate) fn clean_log(mut job: CleaningJob<'_>) -> Result<CompactionStats, Cle
     };
     let dirty = segments.partition_point(|segment| segment.base_offset < job.range.first_dirty);
     let legacy_horizon_ms = match segments[..dirty].last() {
+        _ if job.keeps_expired => i64::MIN,
         Some(clean) => clean
             .modified_ms()?
             .saturating_sub(config.delete_retention_ms),
@@ -178,7 +182,11 @@ pub(crate) fn clean_log(mut job: CleaningJob<'_>) -> Result<CompactionStats, Cle
         txns: CleanedTxns::default(),
         stats,
         producers: HashMap::new(),
-        now_ms: job.now_ms,
+        expired_until_ms: if job.keeps_expired {
+            i64::MIN
+        } else {
+            job.now_ms
+        },
         new_horizon_ms: job.now_ms.saturating_add(config.delete_retention_ms),
         end,
         legacy_horizon_ms,
@@ -344,7 +352,8 @@ struct SegmentCleaner<'a> {
     stats: CompactionStats,
     /// The last record of each producer, which must be kept to restore the producer's state.
     producers: HashMap<i64, LastRecord>,
-    now_ms: i64,
+    /// Tombstones and markers are removed if their delete horizon is not after this time.
+    expired_until_ms: i64,
     new_horizon_ms: i64,
     /// The end of the compacted part. The batch before it is kept at least as a header, to preserve
     /// the log end offset.
@@ -452,7 +461,7 @@ impl SegmentCleaner<'_> {
         self.stats.records_read += u64::try_from(header.records_count).unwrap_or(0);
         let retention = self.retention_of_batch(&batch, out)?;
         let horizon = header.delete_horizon_ms();
-        let keeps_tombstones = horizon.is_none_or(|horizon| self.now_ms < horizon);
+        let keeps_tombstones = horizon.is_none_or(|horizon| self.expired_until_ms < horizon);
         let filtered = filter::filter_batch(&batch, retention, |offset, record| {
             let is_needed = record.value.is_some() || keeps_tombstones;
             is_record_retained(
@@ -557,7 +566,7 @@ impl SegmentCleaner<'_> {
             match self.txns.on_control_batch(header, marker) {
                 MarkerDecision::Obsolete => {
                     let horizon = header.delete_horizon_ms();
-                    let over = horizon.is_some_and(|horizon| horizon <= self.now_ms);
+                    let over = horizon.is_some_and(|horizon| horizon <= self.expired_until_ms);
                     (over, true)
                 }
                 MarkerDecision::Keep(aborted) => {
