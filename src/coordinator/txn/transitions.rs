@@ -60,6 +60,9 @@ impl TxnMetadata {
         version: i16,
     ) -> Result<Self, NotBumped> {
         let own = self.producer();
+        if request.current.is_some_and(|it| self.awaits_next_id(it)) {
+            return Err(ConcurrentTransactions.into());
+        }
         if request
             .current
             .is_some_and(|it| it.id != own.id && !self.is_successor_of(it))
@@ -93,14 +96,11 @@ impl TxnMetadata {
         request: &AddPartitions,
         now_ms: i64,
     ) -> Result<Option<Self>, ErrorCode> {
+        if self.awaits_next_id(request.producer) {
+            return Err(ConcurrentTransactions);
+        }
         if request.producer.id != self.stored.producer_id {
-            // The producer learns its next id before the last transaction of the old one is complete.
-            let is_next = request.producer == self.next_producer();
-            return Err(if is_next {
-                ConcurrentTransactions
-            } else {
-                InvalidProducerIdMapping
-            });
+            return Err(InvalidProducerIdMapping);
         }
         if request.producer != self.producer() || request.producer.epoch > LAST_EPOCH {
             return Err(ProducerFenced);
@@ -135,6 +135,9 @@ impl TxnMetadata {
         now_ms: i64,
     ) -> Result<Option<Self>, NotBumped> {
         let (own, sender, state) = (self.producer(), request.producer, self.stored.state);
+        if self.awaits_next_id(sender) {
+            return Err(ConcurrentTransactions.into());
+        }
         let was_replaced = request.bumps_epoch && own.epoch == 0 && self.is_successor_of(sender);
         if sender.id != own.id && !was_replaced {
             return Err(InvalidProducerIdMapping.into());
@@ -156,7 +159,6 @@ impl TxnMetadata {
                 self.clone().with_usable_epoch(request.unused_id).map(Some)
             }
             TxnState::Complete { .. } if sent_last_decision => Ok(None),
-            // Kafka fences a producer that aborts its next, empty transaction this early.
             TxnState::Prepare { .. } if sent_last_decision || sender == own => {
                 Err(ConcurrentTransactions.into())
             }
@@ -237,6 +239,12 @@ impl TxnMetadata {
             next.stored.client_version = EPOCH_BUMP_VERSION;
         }
         next
+    }
+
+    /// Whether a producer has learned its next id, and the last transaction of the old one is not
+    /// complete yet.
+    fn awaits_next_id(&self, producer: ProducerEpoch) -> bool {
+        producer.id != self.stored.producer_id && producer == self.next_producer()
     }
 
     /// Whether the producer id has replaced that of `producer`, whose epochs were used up.

@@ -266,6 +266,8 @@ fn a_producer_gets_another_id_when_its_epochs_are_used_up() {
     assert!(new.id != old.id && new.epoch == 0);
     story.reloads();
     assert_eq!(story.adds(new, 0, ByLeader), Err(ConcurrentTransactions));
+    assert_eq!(story.ends(new, ABORT), Err(ConcurrentTransactions));
+    assert_eq!(story.inits(Some(new)), Err(ConcurrentTransactions));
     assert_eq!(story.marks().marker.producer, with_epoch(old, i16::MAX));
     assert_eq!(story.ends(old, COMMIT), Ok(new));
     story.reloads();
