@@ -268,7 +268,6 @@ impl TxnMachine {
     fn record(&self, id: &Arc<str>, next: Option<TxnMetadata>) -> JournalEntry<TxnRecord> {
         JournalEntry::Record(TxnRecord {
             transactional_id: id.clone(),
-            last_epoch: next.as_ref().and_then(|it| it.last_epoch),
             value: next.map(|it| it.stored),
             is_flexible: (self.settings.version)() >= 1,
         })
@@ -353,11 +352,9 @@ impl Machine for TxnMachine {
         let JournalEntry::Record(record) = entry else {
             return;
         };
-        let (id, last_epoch) = (&record.transactional_id, record.last_epoch);
+        let id = &record.transactional_id;
         match record.value.clone() {
-            Some(stored) => self
-                .ids
-                .insert(id.clone(), TxnMetadata { stored, last_epoch }),
+            Some(stored) => self.ids.insert(id.clone(), TxnMetadata { stored }),
             None => self.ids.remove(id),
         };
     }

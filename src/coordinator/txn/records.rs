@@ -7,6 +7,7 @@ use crate::coordinator::entry::StoredRecord;
 use crate::protocol::codec::{self, Field, Malformed, Reader, Writer, message};
 
 pub(super) const NO_PRODUCER_ID: ProducerId = ProducerId(-1);
+pub(super) const NO_EPOCH: i16 = -1;
 
 /// The state of a transactional id.
 ///
@@ -92,6 +93,9 @@ message! {
         [1..] 0 previous_producer_id: ProducerId = NO_PRODUCER_ID,
         [1..] 1 next_producer_id: ProducerId = NO_PRODUCER_ID,
         [1..] 2 client_version: i16 = 0,
+        // The epoch before the last increase, with which its producer may repeat InitProducerId.
+        // Apache Kafka lacks this field and skips it.
+        [1..] 1000 last_epoch: i16 = NO_EPOCH,
     }
 
     /// The partitions of one topic in a transaction.
@@ -148,9 +152,6 @@ pub(crate) struct TxnRecord {
     pub(super) value: Option<Transaction>,
     /// Whether the value has version 1, which needs transaction.version 1.
     pub(super) is_flexible: bool,
-    /// The epoch with which the producer may repeat its request. Kafka's format has no field for it,
-    /// so it is lost when the coordinator moves.
-    pub(super) last_epoch: Option<i16>,
 }
 
 impl StoredRecord for TxnRecord {
@@ -176,7 +177,6 @@ impl StoredRecord for TxnRecord {
             transactional_id: codec::decode(key, 0, false)?,
             value: None,
             is_flexible: false,
-            last_epoch: None,
         };
         match value {
             None => {}

@@ -1,7 +1,7 @@
 //! How each request changes one transactional id, with the order of checks and the error codes of
 //! Kafka (TransactionCoordinator, TransactionMetadata; KIP-98, KIP-360, KIP-890).
 
-use super::records::{NO_PRODUCER_ID, Transaction, TxnState};
+use super::records::{NO_EPOCH, NO_PRODUCER_ID, Transaction, TxnState};
 use super::requests::{
     AddMode, AddPartitions, EndTransaction, InitProducer, NotBumped, ProducerEpoch,
 };
@@ -19,8 +19,6 @@ pub(super) const EPOCH_BUMP_VERSION: i16 = 2;
 #[derive(Clone, Debug)]
 pub(super) struct TxnMetadata {
     pub(super) stored: Transaction,
-    /// The epoch before the last increase, if its producer may continue.
-    pub(super) last_epoch: Option<i16>,
 }
 
 impl TxnMetadata {
@@ -31,10 +29,7 @@ impl TxnMetadata {
             timeout_ms: request.timeout_ms,
             ..Transaction::default()
         };
-        Ok(Self {
-            stored,
-            last_epoch: None,
-        })
+        Ok(Self { stored })
     }
 
     /// The producer of the next transaction.
@@ -76,7 +71,8 @@ impl TxnMetadata {
         }
         let last_epoch = request.current.map(|it| it.epoch);
         let is_retry = last_epoch.is_some_and(|epoch| epoch != own.epoch);
-        if is_retry && last_epoch != self.last_epoch {
+        let repeatable = Some(self.stored.last_epoch).filter(|epoch| *epoch != NO_EPOCH);
+        if is_retry && last_epoch != repeatable {
             return Err(ProducerFenced.into());
         }
         let stored = Transaction {
@@ -85,9 +81,10 @@ impl TxnMetadata {
             state: TxnState::Empty,
             topics: None,
             started_ms: -1,
+            last_epoch: last_epoch.unwrap_or(NO_EPOCH),
             ..self.stored
         };
-        Self { stored, last_epoch }.with_usable_epoch(request.unused_id)
+        Self { stored }.with_usable_epoch(request.unused_id)
     }
 
     /// Adds partitions; `None` if nothing changes.
@@ -125,7 +122,7 @@ impl TxnMetadata {
             ..self.stored.clone()
         };
         stored.add_partitions(&request.partitions);
-        Ok(Some(Self { stored, ..*self }))
+        Ok(Some(Self { stored }))
     }
 
     /// Decides a transaction; `None` if the request repeats the decision of a complete one.
@@ -184,7 +181,7 @@ impl TxnMetadata {
     pub(super) fn fenced(&self, version: i16) -> Self {
         let mut next = self.prepared(false, true);
         if version < EPOCH_BUMP_VERSION {
-            (next.stored.client_version, next.last_epoch) = (0, None);
+            (next.stored.client_version, next.stored.last_epoch) = (0, NO_EPOCH);
         }
         next
     }
@@ -206,7 +203,7 @@ impl TxnMetadata {
         if next.id != self.stored.producer_id {
             stored.previous_producer_id = self.stored.producer_id;
         }
-        Some(Self { stored, ..*self })
+        Some(Self { stored })
     }
 
     /// Replaces a producer id whose epochs are used up.
@@ -234,7 +231,7 @@ impl TxnMetadata {
         next.stored.topics.get_or_insert_default();
         next.stored.client_version = 0;
         if bumps_epoch {
-            next.last_epoch = Some(self.stored.producer_epoch);
+            next.stored.last_epoch = self.stored.producer_epoch;
             next.stored.producer_epoch = self.stored.producer_epoch.saturating_add(1);
             next.stored.client_version = EPOCH_BUMP_VERSION;
         }

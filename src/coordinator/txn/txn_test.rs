@@ -224,6 +224,10 @@ fn a_repeated_epoch_bump_gets_the_same_epoch() {
     assert_eq!(story.inits(Some(ann)), Ok(with_epoch(ann, 1)));
     assert_eq!(story.inits(Some(ann)), Ok(with_epoch(ann, 1)));
     story.reloads();
+    assert_eq!(story.inits(Some(ann)), Ok(with_epoch(ann, 1)));
+    assert_eq!(story.inits(None), Ok(with_epoch(ann, 2)));
+    story.reloads();
+    assert_eq!(story.inits(Some(with_epoch(ann, 1))), Err(ProducerFenced));
 }
 
 #[test]
