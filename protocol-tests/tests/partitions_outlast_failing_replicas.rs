@@ -6,6 +6,7 @@ use std::net::TcpStream;
 
 use kafka_protocol::messages::describe_topic_partitions_request::TopicRequest;
 use kafka_protocol::messages::{DescribeTopicPartitionsRequest, ProduceResponse};
+use kafka_protocol::records::Record;
 use protocol_tests::bench::measure::cpu_time;
 use protocol_tests::broker::free_port;
 use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, create_request_on};
@@ -14,7 +15,8 @@ use protocol_tests::replicas::PATIENT;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::slow_disk::HeldSyncs;
 use protocol_tests::topics::delete_records;
-use protocol_tests::wire::{frame, list_offsets, produce, topic_name};
+use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
+use protocol_tests::wire::{encode_batch, frame, list_offsets, produce, record, topic_name};
 
 const LEADER_NOT_AVAILABLE: i16 = 5;
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
@@ -354,4 +356,51 @@ fn a_follower_whose_directory_fails_delays_no_commit() {
     fs::rename(&away, &dirs[1]).unwrap();
     cluster.restart(1);
     assert_eq!(cluster.equal_replicas("t").values(), ["a", "b"]);
+}
+
+#[test]
+fn producers_that_wait_for_an_offline_partition_delay_no_other_transaction() {
+    skip_unless_barnabas!();
+    // With these times, a request that queues behind the waiting ones gets no response.
+    let mut cluster = Cluster::prepare_three_brokers(&[
+        ("add.partitions.to.txn.retry.backoff.max.ms", "600000"),
+        ("add.partitions.to.txn.retry.backoff.ms", "200"),
+        ("request.timeout.ms", "600000"),
+        ("transaction.state.log.replication.factor", "1"),
+        ("transaction.state.log.min.isr", "1"),
+        ("transaction.state.log.num.partitions", "1"),
+    ]);
+    cluster.start_nodes(&[1, 4]);
+    let mut coordinator = cluster.connect(1);
+    let mut init =
+        |id: &str| TransactionalProducer::init(&mut coordinator, id, TransactionVersion::V2);
+    let mut unrelated = init("unrelated");
+    let mut producers: Vec<_> = (0..40).map(|it| init(&format!("p{it}"))).collect();
+    cluster.start_all();
+    cluster.create_topic_on("online", &[&[2]], &[]);
+    cluster.create_topic_on("offline", &[&[3]], &[]);
+    for producer in &mut producers {
+        producer.send(&mut cluster.connect(3), "offline", 0, "a");
+    }
+    cluster.stop(3);
+    let mut waiting = Vec::new();
+    for producer in &mut producers {
+        producer.commit(&mut coordinator);
+        let mut request = produce("online", -1, &[]);
+        request.transactional_id = Some(producer.transactional_id.clone());
+        request.topic_data[0].partition_data[0].records = Some(encode_batch(&[Record {
+            transactional: true,
+            producer_id: producer.id.0,
+            producer_epoch: producer.epoch,
+            sequence: 0,
+            ..record(0, b"b")
+        }]));
+        let mut client = cluster.connect(2);
+        client.send(&frame(12, 1, &request)).unwrap();
+        waiting.push(client);
+    }
+    for _ in 0..3 {
+        unrelated.send(&mut cluster.connect(2), "online", 0, "c");
+        unrelated.commit(&mut coordinator);
+    }
 }

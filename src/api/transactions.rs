@@ -123,7 +123,11 @@ async fn add_to_transaction(
                 false => AddMode::ByProducer,
             },
         };
-        codes = ctx.broker.transactions.add_partitions(&request).await;
+        let coordinator = &ctx.broker.transactions;
+        codes = match is_from_broker(ctx.version) {
+            true => coordinator.add_partitions_for_broker(&request).await,
+            false => coordinator.add_partitions(&request).await,
+        };
     }
     let codes = codes
         .into_iter()

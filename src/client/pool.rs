@@ -13,9 +13,6 @@ use super::error::ClientError;
 use super::node::{HostAndPort, NodeConnector};
 use crate::base::NodeId;
 
-/// The most connections to one node. Further requests wait for one of them.
-const CONNECTIONS_MAX: usize = 32;
-
 /// Each request has a connection for itself, so one that waits delays no other.
 pub(crate) struct ConnectionPool {
     connector: NodeConnector,
@@ -29,6 +26,9 @@ struct NodeConnections {
 }
 
 impl ConnectionPool {
+    /// The most connections to one node. Further requests wait for one of them.
+    pub(crate) const CONNECTIONS_MAX: usize = 32;
+
     pub(crate) fn new(connector: NodeConnector, client_id: String) -> Self {
         Self {
             connector,
@@ -75,7 +75,7 @@ impl ConnectionPool {
         let new = || {
             Arc::new(NodeConnections {
                 idle: Mutex::default(),
-                permits: Semaphore::new(CONNECTIONS_MAX),
+                permits: Semaphore::new(Self::CONNECTIONS_MAX),
             })
         };
         self.nodes.lock().entry(node).or_insert_with(new).clone()

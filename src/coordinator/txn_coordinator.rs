@@ -9,6 +9,7 @@ use kafka_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
 use kafka_protocol::messages::{AddPartitionsToTxnRequest, TopicName, TransactionalId};
+use tokio::sync::Semaphore;
 
 use super::group_coordinator::GroupCoordinator;
 use super::hosted::Hosted;
@@ -38,12 +39,17 @@ use crate::replica::manager::ReplicaManager;
 /// How long a request waits for the followers of its partition before the client must retry.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The most requests of other brokers that wait for markers. Each holds one of the few connections
+/// that all transactions of its broker share.
+const WAITING_BROKER_REQUESTS_MAX: usize = ConnectionPool::CONNECTIONS_MAX / 2;
+
 pub(crate) struct TxnCoordinator {
     shards: Shards<TxnMachine>,
     /// Markers have other connections, because these requests may wait for them.
     coordinators: LeaderConnections,
     retry_backoff: Duration,
     completion_wait: Duration,
+    waiting_broker_requests: Semaphore,
 }
 
 impl TxnCoordinator {
@@ -111,6 +117,7 @@ impl TxnCoordinator {
             coordinators,
             retry_backoff: time(config.add_partitions_to_txn_retry_backoff_ms),
             completion_wait,
+            waiting_broker_requests: Semaphore::new(WAITING_BROKER_REQUESTS_MAX),
         }
     }
 
@@ -137,9 +144,28 @@ impl TxnCoordinator {
     /// Adds or verifies partitions at this coordinator, and returns a code for each. A producer's
     /// next transaction waits here for the markers of its last one, which is shorter than a retry.
     pub(crate) async fn add_partitions(&self, request: &AddPartitions) -> Vec<ErrorCode> {
+        self.add_partitions_or_wait(request, || Some(())).await
+    }
+
+    /// The same for a request of another broker, which waits only while few others do. Its sender
+    /// repeats it otherwise.
+    pub(crate) async fn add_partitions_for_broker(
+        &self,
+        request: &AddPartitions,
+    ) -> Vec<ErrorCode> {
+        let permit = || self.waiting_broker_requests.try_acquire().ok();
+        self.add_partitions_or_wait(request, permit).await
+    }
+
+    async fn add_partitions_or_wait<P>(
+        &self,
+        request: &AddPartitions,
+        permit_to_wait: impl FnOnce() -> Option<P>,
+    ) -> Vec<ErrorCode> {
         let id = &request.transactional_id;
         let mut result = self.send(id, request.clone()).await.flatten();
         if result == Err(ErrorCode::ConcurrentTransactions)
+            && let Some(_permit) = permit_to_wait()
             && self.send(id, AwaitCompletion(id.clone())).await.is_ok()
         {
             result = self.send(id, request.clone()).await.flatten();
@@ -161,7 +187,7 @@ impl TxnCoordinator {
         if leader == self.shards.node {
             return self.add_partitions(request).await;
         }
-        // A coordinator of Apache Kafka does not wait for markers.
+        // A coordinator does not wait for markers if it is busy, or one of Apache Kafka.
         let deadline = clock::now() + self.completion_wait;
         loop {
             let codes = Box::pin(self.add_partitions_at(leader, request)).await;
