@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::describe_topic_partitions_request::TopicRequest;
 use kafka_protocol::messages::{DescribeTopicPartitionsRequest, ProduceResponse};
@@ -403,4 +404,21 @@ fn producers_that_wait_for_an_offline_partition_delay_no_other_transaction() {
         unrelated.send(&mut cluster.connect(2), "online", 0, "c");
         unrelated.commit(&mut coordinator);
     }
+}
+
+#[test]
+fn a_follower_does_not_hold_each_of_many_pipelined_writes() {
+    const WRITES: u32 = 800;
+    const HOLD: Duration = Duration::from_millis(25);
+    let cluster = Cluster::start_three_brokers(PATIENT);
+    cluster.create_topic_on("t", &[&[1, 2]], &[]);
+    let (mut follower, started) = (cluster.connect(2), Instant::now());
+    let requests: Vec<_> = (0..WRITES).flat_map(|_| patient_produce(b"a")).collect();
+    follower.send(&requests).unwrap();
+    for _ in 0..WRITES {
+        let (_, response): (_, ProduceResponse) = follower.receive_response(10);
+        let row = &response.responses[0].partition_responses[0];
+        assert_eq!(row.error_code, NOT_LEADER_OR_FOLLOWER);
+    }
+    assert!(started.elapsed() < HOLD * WRITES);
 }

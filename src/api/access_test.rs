@@ -211,6 +211,7 @@ impl TestBroker {
                 peer: address,
                 local: address,
                 principal: Principal::ANONYMOUS,
+                election_waits: Default::default(),
                 read_pause: ReadPause::default(),
                 end: Default::default(),
             }),

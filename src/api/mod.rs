@@ -328,6 +328,7 @@ impl LocalDispatcher {
             peer: address,
             local: address,
             principal: Principal::ANONYMOUS,
+            election_waits: Default::default(),
             read_pause: Default::default(),
             end: Default::default(),
         });

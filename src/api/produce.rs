@@ -62,6 +62,10 @@ const RECORD_ERRORS_MAX: usize = 10_000;
 /// another broker first, and would pause for `retry.backoff.ms` after a refusal.
 const ELECTION_WAIT_MAX: Duration = Duration::from_millis(25);
 
+/// How long a connection is not held again after a wait in vain, so that the waits of pipelined
+/// requests do not add up.
+const ELECTION_WAIT_PAUSE: Duration = Duration::from_secs(1);
+
 /// The client id that allows Kafka's own tools to write to internal topics (AdminUtils).
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
@@ -401,7 +405,7 @@ async fn append_batch(
     let leader_epoch = match partition.check_leader(-1) {
         Ok(role) => role.leader_epoch,
         Err(_) => {
-            Box::pin(partition.wait_for_election(received + ELECTION_WAIT_MAX)).await;
+            Box::pin(wait_for_election(ctx, &partition, received)).await;
             partition.check_leader(-1)?.leader_epoch
         }
     };
@@ -421,6 +425,17 @@ async fn append_batch(
         leader_epoch,
         appended,
     })
+}
+
+async fn wait_for_election(ctx: &RequestContext, partition: &Partition, received: Instant) {
+    let (waits, deadline) = (&ctx.session.election_waits, received + ELECTION_WAIT_MAX);
+    if !waits.are_allowed(received) {
+        return;
+    }
+    partition.wait_for_election(deadline).await;
+    if clock::now() >= deadline {
+        waits.suspend_until(deadline + ELECTION_WAIT_PAUSE);
+    }
 }
 
 /// Returns a topic if the client may write to it. Whether a name exists is otherwise hidden.

@@ -102,6 +102,7 @@ pub(in crate::net) async fn register_connection(
         peer,
         local,
         principal: Principal::ANONYMOUS,
+        election_waits: Default::default(),
         read_pause: ReadPause::default(),
         end: Default::default(),
     };

@@ -209,6 +209,7 @@ impl<S: Service> Acceptor<S> {
             peer,
             local,
             principal: Principal::ANONYMOUS,
+            election_waits: Default::default(),
             read_pause: ReadPause::default(),
             end: Default::default(),
         });

@@ -2,7 +2,9 @@
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::principal::Principal;
@@ -29,6 +31,7 @@ pub(crate) struct Session {
     pub(crate) local: SocketAddr,
     /// The identity that ACLs and quotas apply to.
     pub(crate) principal: Principal,
+    pub(crate) election_waits: ElectionWaits,
     /// How long the connection reads nothing, because its client exceeded a quota.
     pub(crate) read_pause: ReadPause,
     pub(crate) end: SessionEnd,
@@ -46,5 +49,25 @@ impl SessionEnd {
 
     pub(crate) fn is_watched(&self) -> bool {
         self.0.get().is_some()
+    }
+}
+
+/// The time before which no request of a connection waits for the election of this node.
+#[derive(Debug, Default)]
+pub(crate) struct ElectionWaits(Mutex<Option<Instant>>);
+
+impl ElectionWaits {
+    pub(crate) fn are_allowed(&self, now: Instant) -> bool {
+        self.0.lock().is_none_or(|until| until <= now)
+    }
+
+    pub(crate) fn suspend_until(&self, until: Instant) {
+        *self.0.lock() = Some(until);
+    }
+}
+
+impl Clone for ElectionWaits {
+    fn clone(&self) -> Self {
+        Self(Mutex::new(*self.0.lock()))
     }
 }
