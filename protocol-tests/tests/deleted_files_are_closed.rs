@@ -1,15 +1,16 @@
-//! However the broker deletes files, it does not keep them open, so that their space is freed.
+//! However the broker deletes files, it does not keep them open, so that their space is freed. Nor
+//! does it keep more files open than its limit allows.
 
 use std::fs;
 use std::path::Path;
 
 use kafka_protocol::records::Record;
-use protocol_tests::Broker;
 use protocol_tests::log_dirs::{
     move_replica, names_in, other_dir, paths_in, start_with_two_log_dirs, utf8,
 };
 use protocol_tests::topics::{create_topic, delete_records, delete_topic, set_option};
 use protocol_tests::wire::{self, Connection, now_ms};
+use protocol_tests::{Broker, skip_unless_barnabas};
 
 const SEGMENTS: u8 = 6;
 
@@ -130,4 +131,29 @@ fn deleted_files_are_closed_however_they_are_deleted() {
         client.create_topic(&format!("many-{n}"), 1);
     }
     wait_until_closed(&broker, "snapshots of the metadata");
+}
+
+#[test]
+fn partitions_beyond_the_limit_of_open_files_work_and_lock_no_client_out() {
+    const PARTITIONS: i32 = 150;
+    skip_unless_barnabas!();
+    let mut broker = Broker::prepare(&[]);
+    broker.run_under(&["prlimit", "--nofile=256:256"]);
+    broker.restart();
+    assert!(broker.output().contains("the limit of open files is low"));
+    let mut client = Connection::open(&broker);
+    client.create_topic("many", PARTITIONS);
+    for partition in 0..PARTITIONS {
+        let mut request = wire::produce("many", -1, &[b"a record"]);
+        request.topic_data[0].partition_data[0].index = partition;
+        let response = client.call(9, &request);
+        assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
+    }
+    let mut others: Vec<_> = (0..30).map(|_| Connection::open(&broker)).collect();
+    others.iter_mut().for_each(Connection::check_api_versions);
+    broker.kill();
+    broker.restart();
+    let mut client = Connection::open(&broker);
+    assert!((0..PARTITIONS).all(|partition| client.end_offset("many", partition) == 1));
+    assert!(!broker.output().contains("Too many open files"));
 }

@@ -13,6 +13,7 @@ use crate::config::BrokerConfig;
 use crate::config::options::Options;
 use crate::log::dirs::LogDirs;
 use crate::log::dirs::log_dir::NodeIdentity;
+use crate::log::file_cache::FileLimits;
 use crate::metadata::changes::Changes;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::names::GROUP_METADATA_TOPIC;
@@ -117,7 +118,12 @@ impl TestGroupNode {
             cluster_id: "QmFybmFiYXNGaXh0dXJlMQ".into(),
             node_id: NODE_ID.0,
         };
-        let (dirs, failed) = LogDirs::open(Disk, &[dir.path().to_owned()], &identity, 16);
+        let (dirs, failed) = LogDirs::open(
+            Disk,
+            &[dir.path().to_owned()],
+            &identity,
+            FileLimits::with_slots(16),
+        );
         assert!(failed.is_empty());
         let log_dirs = ("log.dirs", dir.path().to_str().unwrap());
         let options = test_options(&[&[log_dirs], options].concat());

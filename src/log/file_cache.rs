@@ -1,23 +1,84 @@
-//! A cache that limits the number of open files. A file stays open while it is written to. Other
-//! files are opened when they are read, and kept open in a limited number of slots.
+//! A cache that limits the number of open files, so that logs leave descriptors for connections. A
+//! limited number of files stay open while they are written to. Other files are opened when they are
+//! used, and kept open in a limited number of slots.
 //!
 //! The disk frees the space of a deleted file only when the file is closed everywhere. So a slot
 //! belongs to the [`LazyFile`] that fills it: a file is open only until its `LazyFile` is dropped
 //! or removed, or while a reader holds its `Arc<File>`. Deletions need no notification of the
 //! cache, and readers can finish.
 
+use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use tracing::warn;
 
 use super::fault::{Fault, WithPath, ignore_missing};
 use crate::os::disk::{Disk, File, OpenMode};
+use crate::os::limits;
 
-/// The slots for files that are kept open for reading.
+/// The most slots of a cache, however many files the process may open.
+const SLOTS_MAX: usize = 4096;
+/// The limit of open files below which a node warns.
+const LOW_PROCESS_LIMIT: usize = 10_000;
+/// The active segment and its two indexes.
+const FILES_PER_PARTITION: usize = 3;
+
+/// How many files the logs may have open.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FileLimits {
+    /// Files that stay open while they are written to.
+    pinned: usize,
+    slots: usize,
+    /// Files that have lost their slot, and stay open until responses are sent from them.
+    evicted: usize,
+}
+
+impl FileLimits {
+    /// The share of the logs in the limit of this process. Warns if that is low.
+    pub(crate) fn of_process() -> Self {
+        let limit = limits::open_file_limit();
+        let shares = Self::within(limit);
+        if limit < LOW_PROCESS_LIMIT {
+            warn!(
+                limit,
+                "the limit of open files is low (ulimit -n): writes get slower beyond {} active \
+                 partitions, and only {} descriptors are reserved for connections",
+                shares.pinned / FILES_PER_PARTITION,
+                limit / 4
+            );
+        }
+        shares
+    }
+
+    /// Divides the limit of a process, of which at least a quarter remains for other uses.
+    fn within(process_limit: usize) -> Self {
+        let eighth = (process_limit / 8).max(1);
+        Self {
+            pinned: 3 * eighth,
+            slots: SLOTS_MAX.min(2 * eighth),
+            evicted: eighth,
+        }
+    }
+
+    /// Limits only the number of slots.
+    #[cfg(test)]
+    pub(crate) fn with_slots(slots: usize) -> Self {
+        Self {
+            slots,
+            ..Self::within(usize::MAX)
+        }
+    }
+}
+
+/// The open files of all logs.
 #[derive(Debug)]
 pub(crate) struct FileCache {
     disk: Disk,
+    limits: FileLimits,
+    pinned_count: AtomicUsize,
     slots: Mutex<Slots>,
 }
 
@@ -28,6 +89,8 @@ struct Slots {
     free: Vec<usize>,
     /// The index of the slot that is reused next when no slot is free.
     oldest: usize,
+    /// The files that were in use when they lost their slot.
+    evicted: Vec<Weak<File>>,
 }
 
 /// A reference to a file in a slot of the cache. It stays valid until another file takes the slot.
@@ -35,18 +98,22 @@ struct Slots {
 struct CachedFile {
     file: Weak<File>,
     slot: usize,
+    /// Whether the file is being written to, and is in a slot because no more can be pinned.
+    is_written: bool,
 }
 
 impl FileCache {
-    /// Creates a cache that keeps at most `capacity` files open.
-    pub(crate) fn new(disk: Disk, capacity: usize) -> Arc<Self> {
+    pub(crate) fn new(disk: Disk, limits: FileLimits) -> Arc<Self> {
         Arc::new(Self {
             disk,
+            limits,
+            pinned_count: AtomicUsize::new(0),
             slots: Mutex::new(Slots {
-                capacity: capacity.max(1),
+                capacity: limits.slots,
                 files: Vec::new(),
                 free: Vec::new(),
                 oldest: 0,
+                evicted: Vec::new(),
             }),
         })
     }
@@ -63,7 +130,25 @@ impl FileCache {
         CachedFile {
             file: reference,
             slot,
+            is_written: false,
         }
+    }
+
+    /// Counts one more pinned file, unless the limit is reached.
+    fn try_pin(&self) -> bool {
+        let increase = |count| (count < self.limits.pinned).then_some(count + 1);
+        let count = &self.pinned_count;
+        count
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, increase)
+            .is_ok()
+    }
+
+    fn has_too_many_evicted(&self) -> bool {
+        let evicted = &mut self.slots.lock().evicted;
+        if evicted.len() >= self.limits.evicted {
+            evicted.retain(is_open);
+        }
+        evicted.len() >= self.limits.evicted
     }
 
     fn evict(&self, cached: &CachedFile) {
@@ -84,7 +169,14 @@ impl Slots {
         }
         let slot = self.oldest;
         self.oldest = (slot + 1) % self.capacity;
-        (slot, self.files[slot].replace(file))
+        let before = self.files[slot].replace(file);
+        if let Some(used) = before.as_ref().filter(|it| Arc::strong_count(it) > 1) {
+            if self.evicted.len() == self.evicted.capacity() {
+                self.evicted.retain(is_open);
+            }
+            self.evicted.push(Arc::downgrade(used));
+        }
+        (slot, before)
     }
 
     /// Empties the slot of a file in the cache, unless another file took the slot.
@@ -97,6 +189,10 @@ impl Slots {
     }
 }
 
+fn is_open(file: &Weak<File>) -> bool {
+    file.strong_count() > 0
+}
+
 /// A file that is opened when needed. Dropping this value closes it.
 #[derive(Debug)]
 pub(crate) struct LazyFile {
@@ -107,8 +203,8 @@ pub(crate) struct LazyFile {
 #[derive(Debug)]
 struct FileState {
     path: PathBuf,
-    file_for_writing: Option<Arc<File>>,
-    file_for_reading: Option<CachedFile>,
+    pinned: Option<Arc<File>>,
+    cached: Option<CachedFile>,
 }
 
 impl LazyFile {
@@ -118,8 +214,8 @@ impl LazyFile {
             cache: Arc::clone(cache),
             state: Mutex::new(FileState {
                 path,
-                file_for_writing: None,
-                file_for_reading: None,
+                pinned: None,
+                cached: None,
             }),
         }
     }
@@ -129,39 +225,74 @@ impl LazyFile {
     }
 
     pub(crate) fn open_for_reading(&self) -> Result<Arc<File>, Fault> {
+        self.open_for_reading_unless(|| false)
+    }
+
+    /// Opens the file for a response, which keeps it open until the client has read it. Fails like
+    /// a process without descriptors if responses keep too many files open.
+    pub(crate) fn open_for_response(&self) -> Result<Arc<File>, Fault> {
+        self.open_for_reading_unless(|| self.cache.has_too_many_evicted())
+    }
+
+    fn open_for_reading_unless(
+        &self,
+        is_refused: impl FnOnce() -> bool,
+    ) -> Result<Arc<File>, Fault> {
         let mut state = self.state.lock();
-        if let Some(file) = &state.file_for_writing {
+        if let Some(file) = &state.pinned {
             return Ok(Arc::clone(file));
         }
-        let cached = state.file_for_reading.as_ref();
-        if let Some(file) = cached.and_then(|cached| cached.file.upgrade()) {
+        if let Some(file) = state.cached.as_ref().and_then(|it| it.file.upgrade()) {
             return Ok(file);
+        }
+        if is_refused() {
+            return Err(io::Error::from_raw_os_error(libc::EMFILE)).with_path(&state.path);
         }
         let file = self.cache.disk.open(&state.path, OpenMode::Read);
         let file = Arc::new(file.with_path(&state.path)?);
-        state.file_for_reading = Some(self.cache.insert(Arc::clone(&file)));
+        state.cached = Some(self.cache.insert(Arc::clone(&file)));
         Ok(file)
     }
 
-    /// Opens or creates the file for writing. It stays open until it is released.
+    /// Opens or creates the file for writing. It stays open until it is released, unless too many
+    /// others do.
     pub(crate) fn open_for_writing(&self) -> Result<Arc<File>, Fault> {
         let mut state = self.state.lock();
-        if let Some(file) = &state.file_for_writing {
+        if let Some(file) = &state.pinned {
             return Ok(Arc::clone(file));
+        }
+        let written = state.cached.as_ref().filter(|it| it.is_written);
+        if let Some(file) = written.and_then(|it| it.file.upgrade()) {
+            return Ok(file);
         }
         let file = self.cache.disk.open(&state.path, OpenMode::Write);
         let file = Arc::new(file.with_path(&state.path)?);
         self.close_in(&mut state);
-        state.file_for_writing = Some(Arc::clone(&file));
+        if self.cache.try_pin() {
+            state.pinned = Some(Arc::clone(&file));
+        } else {
+            state.cached = Some(CachedFile {
+                is_written: true,
+                ..self.cache.insert(Arc::clone(&file))
+            });
+        }
         Ok(file)
     }
 
     /// Ends writing: the cache may close the file once no reader uses it.
     pub(crate) fn release(&self) {
         let mut state = self.state.lock();
-        if let Some(file) = state.file_for_writing.take() {
-            state.file_for_reading = Some(self.cache.insert(file));
+        if let Some(file) = self.unpin(&mut state) {
+            state.cached = Some(self.cache.insert(file));
+        } else if let Some(cached) = &mut state.cached {
+            cached.is_written = false;
         }
+    }
+
+    fn unpin(&self, state: &mut FileState) -> Option<Arc<File>> {
+        let file = state.pinned.take()?;
+        self.cache.pinned_count.fetch_sub(1, Ordering::Relaxed);
+        Some(file)
     }
 
     /// Closes the file. Current readers keep it open, and the next read opens it again.
@@ -170,8 +301,8 @@ impl LazyFile {
     }
 
     fn close_in(&self, state: &mut FileState) {
-        state.file_for_writing = None;
-        if let Some(cached) = state.file_for_reading.take() {
+        drop(self.unpin(state));
+        if let Some(cached) = state.cached.take() {
             self.cache.evict(&cached);
         }
     }
@@ -205,7 +336,7 @@ impl LazyFile {
     /// The length of the file in bytes, or `None` if it is missing. Does not open the file.
     pub(crate) fn len(&self) -> Result<Option<u64>, Fault> {
         let state = self.state.lock();
-        let len = match &state.file_for_writing {
+        let len = match &state.pinned {
             Some(file) => file.len().map(Some),
             None => self.cache.disk.file_len(&state.path),
         };
@@ -214,15 +345,13 @@ impl LazyFile {
 
     pub(crate) fn exists(&self) -> bool {
         let state = self.state.lock();
-        state.file_for_writing.is_some() || self.cache.disk.exists(&state.path)
+        state.pinned.is_some() || self.cache.disk.exists(&state.path)
     }
 }
 
 impl Drop for LazyFile {
     fn drop(&mut self) {
-        if let Some(cached) = self.state.get_mut().file_for_reading.take() {
-            self.cache.evict(&cached);
-        }
+        self.close();
     }
 }
 
@@ -256,7 +385,7 @@ mod tests {
     #[test]
     fn a_deleted_file_stays_open_only_for_its_current_readers() {
         let dir = TempDir::new();
-        let cache = FileCache::new(Disk, 4);
+        let cache = FileCache::new(Disk, FileLimits::with_slots(4));
         let [read, unread]: [LazyFile; 2] = files(&cache, &dir, 2).try_into().unwrap();
         let reader = read.open_for_reading().unwrap();
         let weak = [&reader, &unread.open_for_reading().unwrap()].map(Arc::downgrade);
@@ -271,9 +400,31 @@ mod tests {
     }
 
     #[test]
+    fn writers_and_responses_leave_a_quarter_of_the_descriptors() {
+        let dir = TempDir::new();
+        let cache = FileCache::new(Disk, FileLimits::within(16));
+        let path = |n: u8| dir.path().join(n.to_string());
+        let files: Vec<_> = (0..30).map(|n| LazyFile::new(&cache, path(n))).collect();
+        let write = |file: &LazyFile| {
+            let open = file.open_for_writing().unwrap();
+            open.write_all_at(&[7], 0).unwrap();
+            Arc::downgrade(&open)
+        };
+        let written: Vec<_> = files.iter().chain(&files).map(write).collect();
+        assert_eq!(written[30..].iter().filter(|it| is_open(it)).count(), 10);
+        let sent: Vec<_> = files.iter().flat_map(LazyFile::open_for_response).collect();
+        assert_eq!(sent.len(), 12);
+        assert!(files[29].open_for_response().unwrap_err().is_transient());
+        drop(sent);
+        assert_eq!(read_content(&files[29].open_for_response().unwrap()), 7);
+        drop(files);
+        assert_eq!(cache.pinned_count.load(Ordering::Relaxed), 0);
+    }
+
+    #[test]
     fn dropping_a_lazy_file_closes_it() {
         let dir = TempDir::new();
-        let cache = FileCache::new(Disk, 4);
+        let cache = FileCache::new(Disk, FileLimits::with_slots(4));
         let mut owners = files(&cache, &dir, 3);
         let pinned = Arc::downgrade(&owners[0].open_for_writing().unwrap());
         // A file that is open for writing needs no slot.
@@ -287,7 +438,7 @@ mod tests {
     #[test]
     fn the_cache_has_only_as_many_slots_as_files_were_open_at_once() {
         let dir = TempDir::new();
-        let cache = FileCache::new(Disk, 4);
+        let cache = FileCache::new(Disk, FileLimits::with_slots(4));
         for _ in 0..5 {
             let owners = files(&cache, &dir, 3);
             assert_eq!(open_file_count(&cache), 3);
@@ -300,11 +451,11 @@ mod tests {
     #[test]
     fn dropping_an_evicted_file_does_not_close_the_file_in_its_slot() {
         let dir = TempDir::new();
-        let cache = FileCache::new(Disk, 4);
+        let cache = FileCache::new(Disk, FileLimits::with_slots(4));
         let mut owners = files(&cache, &dir, 6);
         let is_open = |file: &LazyFile| {
             let state = file.state.lock();
-            state.file_for_reading.as_ref().unwrap().file.strong_count() > 0
+            state.cached.as_ref().unwrap().file.strong_count() > 0
         };
         let open: Vec<bool> = owners.iter().map(is_open).collect();
         assert_eq!(open, [false, false, true, true, true, true]);

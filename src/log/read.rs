@@ -434,7 +434,7 @@ impl LogReader {
             }
         };
         // A recently written file is in the directory cache, so opening it does not block.
-        let file = segment.log.open_for_reading().ok()?;
+        let file = segment.log.open_for_response().ok()?;
         let readable = ReadableBytes {
             bytes: end.saturating_sub(placed.position),
             on_older_segment,
@@ -474,7 +474,7 @@ impl LogReader {
                 true => segment.size(),
                 false => segment.end_position_below(range.end_offset)?,
             };
-            let file = segment.log.open_for_reading()?;
+            let file = segment.log.open_for_response()?;
             let readable = ReadableBytes {
                 bytes: end.saturating_sub(placed.position),
                 on_older_segment,

@@ -14,7 +14,7 @@ use super::clean::cleaner::{
 use super::config::LogConfig;
 use super::dirs::LogDirs;
 use super::dirs::log_dir::{NewLog, NodeIdentity};
-use super::file_cache::FileCache;
+use super::file_cache::{FileCache, FileLimits};
 use super::log::{AppendContext, DeletedFiles, Log, LogAppendInfo};
 use super::producers::{AppendOrigin, TransactionVerification};
 use super::read::{LogReader, LogSlice, LookupResult, ReadRange};
@@ -75,7 +75,7 @@ pub(crate) fn opening(dir: &Path, config: LogConfig) -> LogOpenOptions {
     LogOpenOptions {
         partition: TopicPartition::new("t", 0),
         dir: dir.to_owned(),
-        cache: FileCache::new(Disk, 16),
+        cache: FileCache::new(Disk, FileLimits::with_slots(16)),
         config: Arc::new(config),
         had_clean_shutdown: false,
         recovery_point: 0,
@@ -109,7 +109,7 @@ pub(crate) fn open_log_dirs(paths: &[PathBuf]) -> LogDirs {
         cluster_id: "QmFybmFiYXNGaXh0dXJlMQ".into(),
         node_id: 1,
     };
-    LogDirs::open(Disk, paths, &identity, 16).0
+    LogDirs::open(Disk, paths, &identity, FileLimits::with_slots(16)).0
 }
 
 /// A log with the default config.

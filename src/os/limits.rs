@@ -12,6 +12,13 @@ pub(crate) fn raise_open_file_limit() {
     }
 }
 
+/// The number of files and sockets that the process may have open.
+pub(crate) fn open_file_limit() -> usize {
+    let limit = getrlimit(Resource::RLIMIT_NOFILE).ok();
+    let limit = limit.and_then(|(soft, _)| usize::try_from(soft).ok());
+    limit.unwrap_or(usize::MAX)
+}
+
 /// Warns if the system limits address space. The decoder reserves memory by lengths in requests
 /// before it checks them; with such a limit this can fail, which aborts the process.
 pub(crate) fn warn_of_limited_address_space() {

@@ -190,7 +190,7 @@ impl BackgroundWork {
     }
 
     /// Limits the messages about refused operations: on a full disk every append is refused.
-    fn take_warning_turn(&self) -> bool {
+    pub(super) fn take_warning_turn(&self) -> bool {
         let mut last = self.last_warning.lock();
         let now = clock::now();
         if last.is_some_and(|last| now < last + WARNING_INTERVAL) {

@@ -210,7 +210,9 @@ impl ReplicaManager {
                 Some(partition)
             }
             Err(CreateLogError::Blocked(fault)) => {
-                if self.failed_creations.lock().insert(key) {
+                // A lack of space or descriptors affects all new partitions alike.
+                let is_news = self.failed_creations.lock().insert(key);
+                if is_news && (!fault.is_transient() || self.background.take_warning_turn()) {
                     error!(partition = %topic_partition, %fault, "cannot create the log of the partition, retrying every second");
                 }
                 let state = LeaderAndIsr::from_registration(registration, topic_config.isr_limits);

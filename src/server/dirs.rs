@@ -12,12 +12,10 @@ use crate::config::BrokerConfig;
 use crate::log;
 use crate::log::dirs::log_dir::{LockedDir, NodeIdentity};
 use crate::log::dirs::{FailedDir, LogDirs};
+use crate::log::file_cache::FileLimits;
 use crate::log::layout::MetaProperties;
 use crate::os::disk::Disk;
 use crate::os::random;
-
-/// The number of closed segments whose files stay open. A segment has at most three files.
-const MAX_OPEN_SEGMENTS: usize = 4096;
 
 /// The directory of the metadata log, which exists in only one data directory.
 const METADATA_LOG_DIR: &str = "__cluster_metadata-0";
@@ -88,7 +86,7 @@ pub(super) fn open_directories(config: &BrokerConfig) -> Result<OpenedDirectorie
     let metadata_id = held.id();
     // [`LogDirs`] locks the metadata directory if it is also a log directory.
     let held = (!paths.contains(&metadata)).then_some(held);
-    let (dirs, failed) = LogDirs::open(Disk, &paths, &identity, MAX_OPEN_SEGMENTS);
+    let (dirs, failed) = LogDirs::open(Disk, &paths, &identity, FileLimits::of_process());
     let mut reasons = Vec::new();
     for FailedDir { path, fault } in failed {
         if path == metadata || needs_operator(&fault) {

@@ -22,7 +22,7 @@ use tracing::warn;
 
 use super::config::LogConfig;
 use super::fault::Fault;
-use super::file_cache::FileCache;
+use super::file_cache::{FileCache, FileLimits};
 use super::log::Log;
 use super::read::LogReader;
 use super::recovery::RecoveryProgress;
@@ -110,15 +110,14 @@ pub(crate) struct LoadResult {
 }
 
 impl LogDirs {
-    /// Opens all log directories and returns those that failed. At most `open_files_max` inactive
-    /// segments stay open.
+    /// Opens all log directories and returns those that failed.
     pub(crate) fn open(
         disk: Disk,
         paths: &[PathBuf],
         identity: &NodeIdentity,
-        open_files_max: usize,
+        file_limits: FileLimits,
     ) -> (Self, Vec<FailedDir>) {
-        let cache = FileCache::new(disk, open_files_max);
+        let cache = FileCache::new(disk, file_limits);
         let paths: Vec<PathBuf> = paths.iter().map(|path| disk.absolute(path)).collect();
         let mut dirs: Vec<Arc<LogDir>> = Vec::new();
         let mut failed = Vec::new();
@@ -686,7 +685,12 @@ mod tests {
                 cluster_id: "other".into(),
                 node_id: 1,
             };
-            let (_, mut failed) = LogDirs::open(Disk, &[dir.path().to_owned()], &other, 16);
+            let (_, mut failed) = LogDirs::open(
+                Disk,
+                &[dir.path().to_owned()],
+                &other,
+                FileLimits::with_slots(16),
+            );
             failed.remove(0).fault
         };
         assert!(matches!(open_as_other(), Fault::Locked { .. }));

@@ -271,12 +271,13 @@ impl<const N: usize> SparseIndex<N> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::log::file_cache::FileLimits;
     use crate::os::disk::{Disk, TempDir};
 
     #[test]
     fn an_index_file_has_its_full_size_until_it_is_trimmed() {
         let dir = TempDir::new();
-        let cache = FileCache::new(Disk, 4);
+        let cache = FileCache::new(Disk, FileLimits::with_slots(4));
         let path = dir.path().join("i");
         let index = SparseIndex::<8>::open(&cache, path.clone(), 0, 8003).unwrap();
         for n in 0..900u64 {
@@ -304,7 +305,7 @@ mod tests {
     #[test]
     fn entries_are_found_before_they_are_written_to_the_file() {
         let dir = TempDir::new();
-        let cache = FileCache::new(Disk, 4);
+        let cache = FileCache::new(Disk, FileLimits::with_slots(4));
         let path = dir.path().join("i");
         let index = SparseIndex::<8>::open(&cache, path.clone(), 0, 8000).unwrap();
         let entries = |index: &SparseIndex<8>| -> Vec<u64> {

@@ -170,12 +170,13 @@ impl AbortedTxn {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::log::file_cache::FileLimits;
     use crate::os::disk::{Disk, TempDir};
 
     #[test]
     fn a_read_gets_the_aborted_transactions_that_overlap_it() {
         let dir = TempDir::new();
-        let cache = FileCache::new(Disk, 4);
+        let cache = FileCache::new(Disk, FileLimits::with_slots(4));
         let path = dir.path().join("t");
         let index = TxnIndex::open(&cache, path.clone()).unwrap();
         assert!(!index.file().exists());
