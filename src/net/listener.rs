@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tracing::{debug, info, warn};
 
@@ -23,6 +23,8 @@ use crate::security::tls::ListenerTls;
 
 /// The pause after a failed accept(2), for example when the process has no free file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The least time between two warnings about such errors, which last while descriptors are used up.
+const ACCEPT_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How often a listener that has reached a connection limit checks whether the limit was changed.
 const LIMITS_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -106,8 +108,11 @@ impl Listener {
         });
     }
 
-    async fn pause_after_error(&self, error: &io::Error) {
-        warn!(listener = %self.name, %error, "cannot accept a new connection");
+    async fn pause_after_error(&self, error: &io::Error, next_warning: &mut Instant) {
+        if clock::now() >= *next_warning {
+            warn!(listener = %self.name, %error, "cannot accept a new connection");
+            *next_warning = clock::now() + ACCEPT_WARNING_INTERVAL;
+        }
         clock::sleep(ACCEPT_RETRY_DELAY).await;
     }
 }
@@ -124,13 +129,18 @@ impl<S: Service> Acceptor<S> {
     async fn accept_connections(self) {
         let mut rules =
             CurrentLimits::read_options(self.group.options.current(), &self.listener.name).await;
+        let mut next_warning = clock::now();
         loop {
             match self.listener.socket.accept().await {
                 Ok((stream, peer)) => {
                     self.wait_for_capacity(&mut rules).await;
                     self.start_connection(&rules.limits, stream, peer);
                 }
-                Err(error) => self.listener.pause_after_error(&error).await,
+                Err(error) => {
+                    self.listener
+                        .pause_after_error(&error, &mut next_warning)
+                        .await
+                }
             }
         }
     }
