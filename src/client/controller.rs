@@ -159,7 +159,7 @@ impl ControllerChannel {
         decode_response::<R>(response, version, 0).map_err(|error| failed(error.to_string()))
     }
 
-    async fn call_remote<R: Request>(
+    async fn call_remote<R: ControllerRequest>(
         &self,
         location: &ControllerLocation,
         request: &R,
@@ -168,7 +168,12 @@ impl ControllerChannel {
         let _permit = self.permits.acquire().await;
         let mut connection = self.take_connection(location, timeout).await?;
         let response = connection.call(request).await?;
-        self.idle.lock().push((location.id, connection));
+        if R::is_not_controller(&response) {
+            // The address may have led to another node, and so may all connections opened with it.
+            self.idle.lock().clear();
+        } else {
+            self.idle.lock().push((location.id, connection));
+        }
         Ok(response)
     }
 

@@ -70,9 +70,9 @@ impl Observer {
 
     /// Follows the metadata log until a fault occurs.
     pub(super) async fn run(&mut self) -> Fault {
-        let (mut turn, mut leader) = (0, None);
+        let (mut turn, mut leader, mut is_retry) = (0, None, false);
         loop {
-            let was_redirected = leader.is_some();
+            let was_redirected = !std::mem::take(&mut is_retry) && leader.is_some();
             let address = leader.take().unwrap_or_else(|| {
                 turn += 1;
                 self.controller_address(turn)
@@ -93,6 +93,13 @@ impl Observer {
                 }
                 // Two controllers may name each other during an election.
                 Interruption::Redirected(next) if !was_redirected => leader = Some(next),
+                // After a reset, the same leader is the best guess, and another may be frozen.
+                Interruption::Connection(ClientError::Disconnected { .. })
+                    if self.has_fetched && self.failures == 0 =>
+                {
+                    self.failures += 1;
+                    (leader, is_retry) = (Some(address), true);
+                }
                 Interruption::Redirected(_)
                 | Interruption::Refused(_)
                 | Interruption::Invalid(_)
