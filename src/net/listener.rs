@@ -13,9 +13,9 @@ use super::connection::{self, ListenerContext};
 use super::connections::{AcceptingListener, Connections};
 use super::limits::ConnectionLimits;
 use crate::config::options::{EffectiveOptions, Options};
-use crate::os::net::{SocketOptions, TcpListener, TcpStream};
+use crate::os::clock;
+use crate::os::net::{TcpListener, TcpStream};
 use crate::os::tasks::{Tasks, WorkerPool};
-use crate::os::{clock, net};
 use crate::security::principal::Principal;
 use crate::security::quota::ReadPause;
 use crate::security::session::{ListenerKind, Session};
@@ -29,12 +29,11 @@ const ACCEPT_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// How often a listener that has reached a connection limit checks whether the limit was changed.
 const LIMITS_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A bound listener socket that does not accept connections yet.
+/// A listening socket that does not accept connections yet.
 pub(crate) struct Listener {
     name: Arc<str>,
     kind: ListenerKind,
     socket: TcpListener,
-    address: SocketAddr,
 }
 
 /// What the broker listeners of a node share, or its controller listeners.
@@ -51,31 +50,9 @@ pub(crate) struct ListenerGroup {
 }
 
 impl Listener {
-    /// Binds the listener `name`; with port 0 the operating system chooses a free port.
-    pub(crate) fn bind(
-        name: &str,
-        kind: ListenerKind,
-        address: SocketAddr,
-        sockets: SocketOptions,
-    ) -> io::Result<Self> {
-        let socket = net::listen(address, sockets)?;
-        let address = socket.local_addr()?;
-        Ok(Self {
-            name: name.into(),
-            kind,
-            socket,
-            address,
-        })
-    }
-
-    /// Whether this listener serves brokers and clients, or controllers.
-    pub(crate) fn kind(&self) -> ListenerKind {
-        self.kind
-    }
-
-    /// The bound address, with the actual port.
-    pub(crate) fn address(&self) -> SocketAddr {
-        self.address
+    pub(crate) fn new(name: &str, kind: ListenerKind, socket: TcpListener) -> Self {
+        let name = name.into();
+        Self { name, kind, socket }
     }
 
     /// Starts a task that accepts connections until the node stops. With `tls`, clients must use TLS.

@@ -35,6 +35,7 @@ impl TcpListener {
     }
 
     /// The bound address, with the actual port.
+    #[cfg(test)]
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
         match self {
             Self::Real(listener) => listener.local_addr(),
@@ -66,18 +67,64 @@ impl Default for SocketOptions {
     }
 }
 
+/// A socket that owns its port, but refuses connections until it listens.
+#[derive(Debug)]
+pub(crate) enum BoundSocket {
+    Real {
+        socket: Socket,
+        backlog: i32,
+    },
+    #[cfg(test)]
+    Simulated(SocketAddr),
+}
+
+impl BoundSocket {
+    /// The bound address, with the actual port.
+    pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
+        match self {
+            Self::Real { socket, .. } => {
+                let address = socket.local_addr()?.as_socket();
+                address.ok_or_else(|| io::ErrorKind::AddrNotAvailable.into())
+            }
+            #[cfg(test)]
+            Self::Simulated(address) => Ok(*address),
+        }
+    }
+
+    /// Opens the port.
+    pub(crate) fn listen(self) -> io::Result<TcpListener> {
+        match self {
+            Self::Real { socket, backlog } => {
+                // Connections inherit this option, so that they do not block the next process.
+                socket.set_reuse_address(true)?;
+                socket.listen(backlog)?;
+                tokio::net::TcpListener::from_std(socket.into()).map(TcpListener::Real)
+            }
+            #[cfg(test)]
+            Self::Simulated(address) => {
+                Ok(TcpListener::Simulated(sim::net::Listener::bind(address)))
+            }
+        }
+    }
+}
+
 /// Listens on `address`; port 0 lets the system choose a port.
+#[cfg(test)]
 pub(crate) fn listen(address: SocketAddr, options: SocketOptions) -> io::Result<TcpListener> {
+    bind(address, options)?.listen()
+}
+
+/// Reserves `address`; port 0 lets the system choose a port.
+pub(crate) fn bind(address: SocketAddr, options: SocketOptions) -> io::Result<BoundSocket> {
     #[cfg(test)]
     if sim::is_active() {
-        return Ok(TcpListener::Simulated(sim::net::Listener::bind(address)));
+        return Ok(BoundSocket::Simulated(address));
     }
     let socket = Socket::new(
         Domain::for_address(address),
         Type::STREAM,
         Some(Protocol::TCP),
     )?;
-    socket.set_reuse_address(true)?;
     if address.is_ipv6() {
         // The IPv6 wildcard address also accepts IPv4 connections, as in a Java broker.
         socket.set_only_v6(false)?;
@@ -93,9 +140,14 @@ pub(crate) fn listen(address: SocketAddr, options: SocketOptions) -> io::Result<
         socket.set_recv_buffer_size(size)?;
     }
     socket.set_nonblocking(true)?;
-    socket.bind(&address.into())?;
-    socket.listen(options.backlog)?;
-    tokio::net::TcpListener::from_std(socket.into()).map(TcpListener::Real)
+    // Sockets with SO_REUSEADDR share a port until one of them listens, so the option is set only if
+    // the port is in use: perhaps just by the closed connections of an earlier process.
+    if socket.bind(&address.into()).is_err() {
+        socket.set_reuse_address(true)?;
+        socket.bind(&address.into())?;
+    }
+    let backlog = options.backlog;
+    Ok(BoundSocket::Real { socket, backlog })
 }
 
 /// Connects to the first address of `host` that accepts the connection.
@@ -155,6 +207,18 @@ mod tests {
     use socket2::SockRef;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_bound_port_is_taken_but_refuses_connections_until_it_listens() {
+        let socket = bind(([127, 0, 0, 1], 0).into(), SocketOptions::default()).unwrap();
+        let address = socket.local_addr().unwrap();
+        let taken = bind(address, SocketOptions::default()).unwrap_err();
+        assert_eq!(taken.kind(), io::ErrorKind::AddrInUse);
+        let refused = connect("127.0.0.1", address.port()).await.unwrap_err();
+        assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
+        let _listener = socket.listen().unwrap();
+        connect("127.0.0.1", address.port()).await.unwrap();
+    }
 
     #[tokio::test]
     async fn an_accepted_socket_has_keepalive_enabled() {

@@ -122,7 +122,7 @@ impl Broker {
             ApiDispatcher::Broker(Arc::new(services)),
             node,
             &listener_tasks,
-        );
+        )?;
         Ok(Self {
             replicas,
             groups,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tracing::info;
 
+use super::fault::Fault;
 use super::listeners::BoundListeners;
 use super::parts::NodeParts;
 use super::settings;
@@ -31,7 +32,7 @@ pub(super) async fn start(
     bootstrap_records: Option<Vec<Record>>,
     listeners: BoundListeners,
     listener_tasks: &Tasks,
-) -> Arc<LocalDispatcher> {
+) -> Result<Arc<LocalDispatcher>, Fault> {
     let settings = Arc::new(settings::controller_settings(node));
     let records = bootstrap_records.unwrap_or_else(bootstrap::default_feature_records);
     let mut active = run_while_leader(&node.quorum, node.id, settings, records, &node.tasks);
@@ -48,9 +49,9 @@ pub(super) async fn start(
         ApiDispatcher::Controller(services.clone()),
         node,
         listener_tasks,
-    );
+    )?;
     let listener = settings::controller_listener(node.options.startup_config());
-    Arc::new(LocalDispatcher::new(services, listener))
+    Ok(Arc::new(LocalDispatcher::new(services, listener)))
 }
 
 /// Runs a controller whenever this node leads the quorum.

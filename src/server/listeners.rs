@@ -16,18 +16,27 @@ use crate::net::budget::RequestBudget;
 use crate::net::connections::Connections;
 use crate::net::listener::{Listener, ListenerGroup};
 use crate::os::disk::Disk;
-use crate::os::net::{self, SocketOptions};
+use crate::os::net::{self, BoundSocket, SocketOptions};
 use crate::os::tasks::Tasks;
 use crate::security::session::ListenerKind;
 
 /// The number of responses that may wait on a connection before its next request is read.
 const MAX_PENDING_RESPONSES: usize = 64;
 
-/// The listeners of one role, which accept no connections yet.
+/// The listeners of one role. Their ports are taken, so that a conflict ends the start early, but
+/// closed, so that an open port means a node that is ready.
 pub(super) struct BoundListeners {
-    bound: Vec<(Listener, Address)>,
+    kind: ListenerKind,
+    bound: Vec<BoundListener>,
     /// The advertised endpoints, with the actual port in place of port 0.
     pub(super) advertised: Vec<Endpoint>,
+}
+
+struct BoundListener {
+    socket: BoundSocket,
+    /// The address of the socket, with the actual port.
+    address: SocketAddr,
+    endpoint: Address,
 }
 
 impl BoundListeners {
@@ -39,27 +48,30 @@ impl BoundListeners {
         };
         let mut bound = Vec::new();
         for endpoint in endpoints {
-            let listener = bind_listener(endpoint, kind, socket_options(config)).await;
-            let listener = listener.map_err(|source| Fault::Bind {
-                host: endpoint.host.clone(),
-                port: endpoint.port,
-                source,
-            })?;
-            let shown = displayed_address(listener.address());
-            info!("listening on {}://{shown}", endpoint.listener);
-            bound.push((listener, endpoint.clone()));
+            let listener = bind_listener(endpoint, socket_options(config)).await;
+            bound.push(listener.map_err(|source| bind_fault(endpoint, source))?);
         }
         let advertised = advertised
             .iter()
             .map(|it| registered_endpoint(config, it, &bound))
             .collect();
-        Ok(Self { bound, advertised })
+        Ok(Self {
+            kind,
+            bound,
+            advertised,
+        })
     }
 
-    /// Accepts connections until `tasks` stop. As in Kafka, each role has limits of its own.
-    pub(super) fn serve(self, dispatcher: ApiDispatcher, node: &NodeParts, tasks: &Tasks) {
+    /// Opens the ports and accepts connections until `tasks` stop. As in Kafka, each role has limits
+    /// of its own.
+    pub(super) fn serve(
+        self,
+        dispatcher: ApiDispatcher,
+        node: &NodeParts,
+        tasks: &Tasks,
+    ) -> Result<(), Fault> {
         let config = node.options.startup_config();
-        let among_others = self.bound.len() > 1 && self.bound[0].0.kind() == ListenerKind::Broker;
+        let among_others = self.bound.len() > 1 && self.kind == ListenerKind::Broker;
         let group = ListenerGroup {
             connections: Connections::new(),
             budget: RequestBudget::new(config.queued_max_request_bytes, config.queued_max_requests),
@@ -75,14 +87,25 @@ impl BoundListeners {
                 .spawn_idle_closer(Duration::from_millis(idle_ms), tasks);
         }
         let dispatcher = Arc::new(dispatcher);
-        for (listener, endpoint) in self.bound {
-            listener.serve(
+        for BoundListener {
+            socket,
+            address,
+            endpoint,
+        } in self.bound
+        {
+            let socket = socket
+                .listen()
+                .map_err(|source| bind_fault(&endpoint, source))?;
+            let shown = displayed_address(address);
+            info!("listening on {}://{shown}", endpoint.listener);
+            Listener::new(&endpoint.listener, self.kind, socket).serve(
                 dispatcher.clone(),
                 group.clone(),
                 node.tls.get(&endpoint.listener),
                 tasks,
             );
         }
+        Ok(())
     }
 }
 
@@ -104,11 +127,22 @@ fn socket_options(config: &BrokerConfig) -> SocketOptions {
 
 async fn bind_listener(
     endpoint: &Address,
-    kind: ListenerKind,
     sockets: SocketOptions,
-) -> std::io::Result<Listener> {
-    let address = net::resolve(&endpoint.host, endpoint.port).await?;
-    Listener::bind(&endpoint.listener, kind, address, sockets)
+) -> std::io::Result<BoundListener> {
+    let socket = net::bind(net::resolve(&endpoint.host, endpoint.port).await?, sockets)?;
+    Ok(BoundListener {
+        address: socket.local_addr()?,
+        socket,
+        endpoint: endpoint.clone(),
+    })
+}
+
+fn bind_fault(endpoint: &Address, source: std::io::Error) -> Fault {
+    Fault::Bind {
+        host: endpoint.host.clone(),
+        port: endpoint.port,
+        source,
+    }
 }
 
 /// The address to print for a listener: the loopback address in place of a wildcard.
@@ -122,13 +156,13 @@ fn displayed_address(address: SocketAddr) -> SocketAddr {
 fn registered_endpoint(
     config: &BrokerConfig,
     endpoint: &Address,
-    bound: &[(Listener, Address)],
+    bound: &[BoundListener],
 ) -> Endpoint {
     let listener = bound
         .iter()
-        .find(|(_, at)| at.listener == endpoint.listener);
+        .find(|it| it.endpoint.listener == endpoint.listener);
     let port = match (endpoint.port, listener) {
-        (0, Some((listener, _))) => listener.address().port(),
+        (0, Some(listener)) => listener.address.port(),
         (port, _) => port,
     };
     let host = if endpoint.is_wildcard() {

@@ -92,7 +92,7 @@ impl Node {
                     .tasks
                     .until_stopped(started)
                     .await
-                    .ok_or_else(|| failure(&quorum))?,
+                    .ok_or_else(|| failure(&quorum))??,
             );
             registered = Some(registration::keep_controller_registered(
                 &parts, &route, &endpoints,
