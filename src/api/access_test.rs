@@ -166,6 +166,7 @@ impl TestBroker {
         let common = Arc::new(NodeServices {
             node_id: NODE_ID,
             cluster_id: "test".into(),
+            incarnation_id: Uuid::ONE,
             options: node.options.clone(),
             tls: Default::default(),
             listeners_without_host: Vec::new(),

@@ -9,7 +9,7 @@ use kafka_protocol::messages::GroupId;
 use kafka_protocol::protocol::StrBytes;
 use tokio::sync::watch;
 
-use crate::base::NodeId;
+use crate::base::{NodeId, Uuid};
 use crate::client::ControllerChannel;
 use crate::config::options::Options;
 use crate::coordinator::group::GroupMachine;
@@ -41,6 +41,8 @@ const METADATA_WAIT_MAX: Duration = Duration::from_secs(30);
 pub(crate) struct NodeServices {
     pub(crate) node_id: NodeId,
     pub(crate) cluster_id: String,
+    /// The id of this process.
+    pub(crate) incarnation_id: Uuid,
     pub(crate) options: Arc<Options>,
     pub(crate) tls: TlsListeners,
     /// The listeners of this node whose advertised address has no host.

@@ -15,10 +15,8 @@ use tracing::warn;
 
 use super::controller::ControllerContext;
 use super::serve::Reply;
-use crate::base::{DirectoryId, NodeId};
-use crate::controller::requests::{
-    BrokerDisconnected, Heartbeat, RegisterBroker, RegisterController,
-};
+use crate::base::{DirectoryId, LockId, NodeId};
+use crate::controller::requests::{Heartbeat, RegisterBroker, RegisterController};
 use crate::metadata::record::{Endpoint, FeatureRange};
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::tags;
@@ -63,6 +61,7 @@ pub(super) async fn register_broker(
             &request.unknown_tagged_fields,
             tags::KNOWN_BROKER_EPOCH,
         ),
+        held_lock: tags::read_i64(&request.unknown_tagged_fields, tags::HELD_LOCK).map(LockId),
     };
     let epoch = ctx.controller.active.send(registration).await;
     // The response has no field for the reason. The two exceptions are part of a normal start.
@@ -99,22 +98,13 @@ pub(super) async fn heartbeat(
     request: Arc<BrokerHeartbeatRequest>,
 ) -> Result<Reply<BrokerHeartbeatResponse>, Refusal> {
     ctx.authorize_node()?;
-    let broker_id = NodeId(request.broker_id.0);
-    if request
-        .unknown_tagged_fields
-        .contains_key(&tags::RECONNECTS_AT_ONCE)
-        && !ctx.session.end.is_watched()
-    {
-        report_disconnection(&ctx, broker_id);
-    }
     let heartbeat = Heartbeat {
-        broker_id,
+        broker_id: NodeId(request.broker_id.0),
         broker_epoch: request.broker_epoch,
         metadata_offset: request.current_metadata_offset,
         want_fence: request.want_fence,
         want_shut_down: request.want_shut_down,
         offline_directories: directory_ids(&request.offline_log_dirs),
-        connection: ctx.session.peer,
     };
     let reply = ctx.controller.active.send(heartbeat).await?;
     Ok(BrokerHeartbeatResponse::default()
@@ -122,24 +112,6 @@ pub(super) async fn heartbeat(
         .with_is_fenced(reply.is_fenced)
         .with_should_shut_down(reply.should_shut_down)
         .into())
-}
-
-/// Informs the controller when the connection of this request closes.
-fn report_disconnection(ctx: &ControllerContext, broker_id: NodeId) {
-    let (mut end, connection) = (ctx.session.end.watch(), ctx.session.peer);
-    let active = ctx.controller.active.clone();
-    ctx.node
-        .shutdown
-        .spawn_until_stopped("broker-connection", async move {
-            let _ = end.changed().await;
-            // Only the active controller has sessions.
-            let _ = active
-                .send(BrokerDisconnected {
-                    broker_id,
-                    connection,
-                })
-                .await;
-        });
 }
 
 /// Negative ids mean "no node" in the metadata.

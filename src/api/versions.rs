@@ -20,6 +20,8 @@ use super::{API_VERSIONS_KEY, APIS, Api, find_api};
 use crate::controller;
 use crate::metadata::image::features::KRAFT_VERSION;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::process_check::ProcessCheck;
+use crate::protocol::tags;
 
 /// The first version with the name of the client's software, and with features.
 const FIRST_VERSION_WITH_SOFTWARE_NAME: i16 = 3;
@@ -36,11 +38,22 @@ pub(super) async fn api_versions(
     }
     let served = APIS.iter();
     let served = served.filter(|api| api.is_listed_on(ctx.session.kind));
-    let response = ApiVersionsResponse::default()
+    let mut response = ApiVersionsResponse::default()
         .with_api_keys(served.map(to_api_version).collect())
         .with_supported_features(supported_features(ctx.version))
         .with_finalized_features(finalized_features(&ctx))
         .with_finalized_features_epoch(ctx.metadata.end_offset - 1);
+    if let Some(field) = request.unknown_tagged_fields.get(&tags::PROCESS_CHECK) {
+        let own = ProcessCheck {
+            incarnation_id: ctx.node.incarnation_id,
+            client: ctx.session.peer,
+            server: ctx.session.local,
+        };
+        let route = own.compare(field).encode();
+        response
+            .unknown_tagged_fields
+            .insert(tags::PROCESS_CHECK, route);
+    }
     Ok(response.into())
 }
 

@@ -4,6 +4,7 @@
 //! This module does no I/O, reads no clock and uses no random numbers, except to seed hash maps.
 
 pub(crate) mod ids;
+mod lock_id;
 pub(crate) mod murmur2;
 pub(crate) mod rate;
 pub(crate) mod re2;
@@ -22,3 +23,4 @@ pub(crate) type FastMap<K, V> = HashMap<K, V>;
 pub(crate) use ids::{
     DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, ProducerId, TopicId, TopicPartition, Uuid,
 };
+pub(crate) use lock_id::LockId;

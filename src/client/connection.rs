@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::fmt::Debug;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,6 +43,8 @@ impl<T: AsyncRead + AsyncWrite + Debug + Send + Unpin> Stream for T {}
 pub(crate) struct Connection {
     stream: Box<dyn Stream>,
     address: String,
+    /// The addresses of this end and of the other; boxed, since many futures hold a connection.
+    ends: Box<[SocketAddr; 2]>,
     client_id: StrBytes,
     correlation_id: i32,
     timeout: Duration,
@@ -60,8 +63,8 @@ impl Connection {
     ) -> Result<Self, ClientError> {
         let address = format!("{host}:{port}");
         let connected = timeout(timeout_after, connect(host, port, tls)).await;
-        let stream = match connected {
-            Ok(Ok(stream)) => stream,
+        let (stream, ends) = match connected {
+            Ok(Ok(connected)) => connected,
             Ok(Err(source)) if is_tls_error(&source) => {
                 return Err(ClientError::TlsFailed { address, source });
             }
@@ -71,6 +74,7 @@ impl Connection {
         let mut connection = Self {
             stream,
             address,
+            ends,
             client_id: StrBytes::from_string(client_id.to_owned()),
             correlation_id: 0,
             timeout: timeout_after,
@@ -135,10 +139,19 @@ impl Connection {
         self.send(request, version).await
     }
 
-    /// Waits until the other side closes an idle connection.
-    pub(super) async fn closed(&mut self) {
-        // An error or a byte that no request has asked for ends the connection as well.
-        let _ = self.stream.read(&mut [0]).await;
+    /// The addresses of this end of the connection and of the other end.
+    pub(crate) fn ends(&self) -> [SocketAddr; 2] {
+        *self.ends
+    }
+
+    /// Waits until an idle connection ends. Returns whether the other end has closed its socket, as
+    /// opposed to a reset, a timeout or a byte that no request has asked for.
+    pub(crate) async fn closed(&mut self) -> bool {
+        match self.stream.read(&mut [0]).await {
+            Ok(bytes) => bytes == 0,
+            // A process that is killed does not end its TLS session.
+            Err(error) => error.kind() == io::ErrorKind::UnexpectedEof,
+        }
     }
 
     /// Whether the other side has closed an idle connection.
@@ -147,9 +160,7 @@ impl Connection {
     }
 
     async fn negotiate_versions(&mut self) -> Result<(), ClientError> {
-        let request = ApiVersionsRequest::default()
-            .with_client_software_name(StrBytes::from_static_str("barnabas"))
-            .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
+        let request = api_versions_request();
         for version in VERSIONS_OF_API_VERSIONS {
             self.send(&request, version).await?;
             let body = self.receive().await?;
@@ -239,19 +250,27 @@ impl Connection {
     }
 }
 
+/// An ApiVersions request with the name and version of this program.
+pub(crate) fn api_versions_request() -> ApiVersionsRequest {
+    ApiVersionsRequest::default()
+        .with_client_software_name(StrBytes::from_static_str("barnabas"))
+        .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")))
+}
+
 async fn connect(
     host: &str,
     port: u16,
     tls: Option<&Arc<ClientConfig>>,
-) -> io::Result<Box<dyn Stream>> {
+) -> io::Result<(Box<dyn Stream>, Box<[SocketAddr; 2]>)> {
     let stream = net::connect(host, port).await?;
+    let ends = Box::new([stream.local_addr()?, stream.peer_addr()?]);
     let Some(config) = tls else {
         // With a buffer, one read returns both the size and the body of a small response.
-        return Ok(Box::new(BufReader::new(stream)));
+        return Ok((Box::new(BufReader::new(stream)), ends));
     };
     let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
     let secured = TlsConnector::from(config.clone()).connect(name, stream);
-    Ok(Box::new(secured.await?))
+    Ok((Box::new(secured.await?), ends))
 }
 
 /// Whether the other side or its certificate is the cause, so that another attempt would fail too.

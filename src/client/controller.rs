@@ -101,16 +101,6 @@ impl ControllerChannel {
         self.route.location.borrow().is_some()
     }
 
-    /// Waits until the controller closes the connection that the next request would use.
-    pub(crate) async fn connection_closed(&mut self) {
-        let idle = self.idle.get_mut();
-        match idle.last_mut() {
-            Some((_, connection)) => connection.closed().await,
-            None => std::future::pending().await,
-        }
-        idle.pop();
-    }
-
     async fn call_until_answered<R: ControllerRequest>(
         &self,
         location: Option<ControllerLocation>,

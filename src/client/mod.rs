@@ -19,7 +19,7 @@ mod pool;
 mod producer;
 
 pub(crate) use cluster::{Cluster, ClusterOptions, Target};
-pub(crate) use connection::Connection;
+pub(crate) use connection::{Connection, api_versions_request};
 pub(crate) use consumer::{
     Consumer, ConsumerOptions, EARLIEST, IsolationLevel, LATEST, NextOffset, ReceivedRecord,
 };

@@ -28,7 +28,7 @@ impl ConfigKey {
 
     /// Whether responses contain the option only if it is set.
     pub(crate) fn is_internal(&self) -> bool {
-        self.flags.contains(&Flag::Internal)
+        self.flags.contains(&Flag::Internal) || self.flags.contains(&Flag::Own)
     }
 
     /// Why the option has no effect in this release, if so. It is accepted and described all the
@@ -128,11 +128,13 @@ pub(crate) enum DefaultValue {
     Text(&'static str),
 }
 
-/// Special properties of an option. All but `Internal` are reasons why it has no effect.
+/// Special properties of an option. All but `Internal` and `Own` are reasons why it has no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Flag {
     /// The option is not public, and is described only if it is set.
     Internal,
+    /// Apache Kafka does not have the option. It is described only if it is set.
+    Own,
     /// The option tunes a mechanism of Apache Kafka that this broker does not have.
     Inert,
     /// The option concerns the Java virtual machine or names a Java class.
@@ -149,7 +151,7 @@ pub(crate) enum Flag {
 impl Flag {
     fn no_effect_reason(self) -> Option<&'static str> {
         match self {
-            Self::Internal => None,
+            Self::Internal | Self::Own => None,
             Self::Inert => Some("the implementation does not need it"),
             Self::Java => Some("there is no Java virtual machine"),
             Self::FollowerReads => Some("this release does not direct consumers to followers"),

@@ -6,7 +6,7 @@ use std::fmt::Write;
 use super::broker_keys::BROKER_KEYS;
 use super::client_metrics::CLIENT_METRICS_KEYS;
 use super::group::GROUP_KEYS;
-use super::key::{ConfigKey, DefaultValue, UpdateMode};
+use super::key::{ConfigKey, DefaultValue, Flag, UpdateMode};
 use super::quota::{CLIENT_QUOTA_KEYS, DYNAMIC_ONLY_KEYS, IP_QUOTA_KEYS};
 use super::topic::TOPIC_KEYS;
 
@@ -130,6 +130,7 @@ fn table_row(key: &ConfigKey) -> String {
     };
     let note = match key.without_effect() {
         Some(reason) => format!(" *No effect: {reason}.*"),
+        None if key.flags.contains(&Flag::Own) => " *Not an option of Apache Kafka.*".to_owned(),
         None => String::new(),
     };
     format!(
@@ -152,7 +153,7 @@ mod tests {
             .lines()
             .filter(|line| line.starts_with("| `"))
             .collect();
-        assert_eq!(rows.len(), 391);
+        assert_eq!(rows.len(), 392);
         for row in rows {
             assert_eq!(row.matches('|').count(), 7, "{row}");
         }

@@ -3,7 +3,7 @@
 use super::broker_keys::BROKER_KEYS;
 use super::client_metrics::CLIENT_METRICS_KEYS;
 use super::group::GROUP_KEYS;
-use super::key::{ConfigKey, DefaultValue, Synonym, UpdateMode};
+use super::key::{ConfigKey, DefaultValue, Flag, Synonym, UpdateMode};
 use super::quota::{CLIENT_QUOTA_KEYS, DYNAMIC_ONLY_KEYS, IP_QUOTA_KEYS};
 use super::topic::TOPIC_KEYS;
 use super::{BrokerConfig, ClientMetricsConfig, GroupConfig, TopicConfig};
@@ -66,7 +66,10 @@ fn format_key(scope: &str, key: &ConfigKey) -> String {
 fn the_option_tables_equal_those_of_kafka() {
     let mut ours: Vec<String> = tables()
         .iter()
-        .flat_map(|(scope, table)| table.iter().map(|key| format_key(scope, key)))
+        .flat_map(|(scope, table)| {
+            let of_kafka = table.iter().filter(|key| !key.flags.contains(&Flag::Own));
+            of_kafka.map(|key| format_key(scope, key))
+        })
         .collect();
     let mut kafkas: Vec<&str> = KAFKA.lines().skip(1).collect();
     ours.sort_unstable();

@@ -8,9 +8,9 @@ use tracing::{info, warn};
 
 use crate::base::{DirectoryId, NodeId};
 use crate::machine::Now;
-use crate::metadata::image::brokers::SupportedLevels;
+use crate::metadata::image::brokers::{BrokerRegistration, SupportedLevels};
 use crate::metadata::image::features::METADATA_VERSION;
-use crate::metadata::image::topics::Topic;
+use crate::metadata::image::topics::{Partition, Topic};
 use crate::metadata::record::{
     BrokerRegistrationChangeRecord, FeatureRange, Record, RegisterBrokerRecord,
     RegisterControllerRecord, UnregisterBrokerRecord,
@@ -19,7 +19,8 @@ use crate::metadata::version::MetadataVersion;
 use crate::protocol::error::{ErrorCode, Refusal};
 
 use super::requests::{
-    BrokerEpoch, Heartbeat, HeartbeatReply, RegisterBroker, RegisterController, UnregisterBroker,
+    BrokerEpoch, BrokerExited, Heartbeat, HeartbeatReply, RegisterBroker, RegisterController,
+    UnregisterBroker,
 };
 use super::sessions::{BrokerControlState, is_caught_up};
 use super::state::{BrokerTransition, ControllerState};
@@ -66,6 +67,11 @@ impl ControllerState {
         let reply = record.broker_epoch;
         self.sessions
             .register_broker(id, record.fenced, same.is_none());
+        if request.known_broker_epoch.is_some() {
+            // Another process that starts at the same moment must not replace this one before its
+            // first heartbeat. Brokers of Apache Kafka get their session with that heartbeat.
+            self.sessions.extend_session(id, now.instant);
+        }
         records.push(record.into());
         Ok(Decision { records, reply })
     }
@@ -91,24 +97,27 @@ impl ControllerState {
         self.check_directories(request)
     }
 
-    /// Whether another live broker process has the same broker id. The earlier process has ended if
-    /// the new one runs this controller, or holds its addresses and the lock of one of its directories.
+    /// Whether another broker process with the same broker id has a session and may still run.
     fn is_another_process_alive(&self, now: Now, request: &RegisterBroker) -> bool {
         let Some(earlier) = self.image.brokers.registration(request.broker_id) else {
             return false;
         };
-        let is_in_its_place = request
-            .endpoints
-            .iter()
-            .all(|it| earlier.endpoints.contains(it))
-            && request
-                .directories
-                .iter()
-                .any(|it| earlier.directories.contains(it));
-        self.sessions.has_valid_session(earlier.id, now.instant)
-            && ![earlier.incarnation_id, self.settings.incarnation_id]
-                .contains(&request.incarnation_id)
-            && !is_in_its_place
+        earlier.incarnation_id != request.incarnation_id
+            && self.sessions.has_valid_session(earlier.id, now.instant)
+            && !(self.settings.detects_exits && self.proves_exit(request, earlier))
+    }
+
+    /// Whether a registration proves that the earlier process has ended. Equal addresses and
+    /// directory ids do not, since a copy of the disk has them too.
+    fn proves_exit(&self, request: &RegisterBroker, earlier: &BrokerRegistration) -> bool {
+        let holds_its_lock = request
+            .held_lock
+            .is_some_and(|lock| lock.was_held_by(earlier.incarnation_id));
+        let has_its_clean_shutdown = request.previous_broker_epoch == earlier.epoch;
+        // The earlier process was the only controller, and the new one has taken over its log.
+        let is_the_quorum = request.incarnation_id == self.settings.incarnation_id
+            && self.settings.voters.is_empty();
+        holds_its_lock || has_its_clean_shutdown || is_the_quorum
     }
 
     /// Refuses the delayed request of an ended process, which would replace its running successor. A
@@ -169,7 +178,7 @@ impl ControllerState {
 
     /// Removes a restarted broker from the ISR of its partitions. After an unclean shutdown it may
     /// have lost records, so it is also removed from the eligible leader replicas (KIP-966).
-    fn remove_restarted_broker(&self, request: &RegisterBroker) -> Vec<Record> {
+    fn remove_restarted_broker(&mut self, request: &RegisterBroker) -> Vec<Record> {
         let id = request.broker_id;
         let Some(existing) = self.image.brokers.registration(id) else {
             return Vec::new();
@@ -182,16 +191,32 @@ impl ControllerState {
         {
             warn!(broker = %id, "a broker restarted with empty disks; it copies its replicas from their leaders");
         }
-        let was_clean = existing.epoch == request.previous_broker_epoch;
-        if was_clean || !self.image.features.elr_enabled() {
-            return self.remove_from_isrs(id);
+        if !existing.fenced {
+            self.sessions.doubt_all();
         }
-        info!(broker = %id, "a broker restarted after an unclean shutdown");
-        let transition = BrokerTransition {
-            broker_with_unclean_shutdown: Some(id),
-            ..BrokerTransition::default()
+        let was_clean = existing.epoch == request.previous_broker_epoch;
+        if !was_clean {
+            info!(broker = %id, "a broker restarted after an unclean shutdown");
+        }
+        let restarted = BrokerTransition {
+            broker_with_unclean_shutdown: (!was_clean).then_some(id),
+            ..BrokerTransition::removing(id)
         };
-        self.leader_and_isr_updates(transition, |p| p.isr.contains(&id) || p.elr.contains(&id))
+        let without_replica = BrokerTransition {
+            broker_with_lost_replica: Some(id),
+            ..restarted
+        };
+        let is_lost = |p: &Partition| {
+            let directory = p.directory(id);
+            directory.is_some_and(|it| !it.is_reserved() && !request.directories.contains(&it))
+        };
+        let is_member = |p: &Partition| p.isr.contains(&id) || (!was_clean && p.elr.contains(&id));
+        self.last_replicas.remove_lost(&self.image, id, is_lost);
+        let mut records = self.leader_and_isr_updates(restarted, |p| is_member(p) && !is_lost(p));
+        records.extend(self.leader_and_isr_updates(without_replica, |p| {
+            is_lost(p) && (is_member(p) || p.last_known_elr == [id])
+        }));
+        records
     }
 
     pub(super) fn register_controller(
@@ -246,12 +271,19 @@ impl ControllerState {
         self.sessions.extend_session(id, now.instant);
         let leads = || self.leads_any_partition(id);
         let (current, next) = self.sessions.current_and_next_state(request, leads);
+        let offline = self.handle_offline_directories(request);
+        // A partition must not get a leader whose directory the same heartbeat reports as failed.
+        let is_confirmed_now =
+            (offline.is_empty() || current != next) && self.sessions.confirm(id, now.instant);
         let mut records = Vec::new();
         if current != next {
             info!(broker = %id, ?current, ?next, "the state of a broker changes");
             records = self.enter_state(next, id, request.broker_epoch);
+        } else if is_confirmed_now && next == BrokerControlState::Unfenced {
+            let waits = |p: &Partition| !p.has_leader() && p.replicas.contains(&id);
+            records = self.leader_and_isr_updates(BrokerTransition::default(), waits);
         }
-        records.extend(self.handle_offline_directories(request));
+        records.extend(offline);
         let written = i64::try_from(records.len()).expect("records are counted in memory");
         self.sessions
             .apply_heartbeat(request, next, now.end_offset + written - 1);
@@ -321,7 +353,7 @@ impl ControllerState {
     }
 
     /// Fences a broker whose session has expired, unless it is already fenced.
-    pub(super) fn fence_expired_broker(&mut self, id: NodeId) -> Vec<Record> {
+    pub(super) fn fence_expired_broker(&mut self, now: Now, id: NodeId) -> Vec<Record> {
         if !self.sessions.expire_session(id) {
             return Vec::new();
         }
@@ -329,7 +361,36 @@ impl ControllerState {
             return Vec::new();
         };
         info!(broker = %id, "fencing a broker because its session has expired");
+        self.sessions.doubt_silent(now.instant);
         self.fence_broker(id, broker.epoch)
+    }
+
+    /// Ends the session of a broker whose process has ended, and fences it.
+    pub(super) fn fence_exited_broker(
+        &mut self,
+        now: Now,
+        exited: &BrokerExited,
+    ) -> ControllerResult<()> {
+        let (id, mut records) = (exited.broker_id, Vec::new());
+        let is_current = self.check_broker_epoch(id, exited.broker_epoch).is_ok();
+        if is_current && self.sessions.expire_session(id) {
+            info!(broker = %id, "fencing a broker because its process has ended");
+            self.sessions.doubt_all();
+            for broker in self.image.alive_brokers() {
+                if exited.responding.contains(&broker.epoch) {
+                    self.sessions.confirm(broker.id, now.instant);
+                }
+            }
+            // Other partitions may have waited for one of the brokers that responded.
+            let is_affected = |p: &Partition| p.isr.contains(&id) || !p.has_leader();
+            records = self.leader_and_isr_updates(BrokerTransition::removing(id), is_affected);
+            records.push(registration_change_record(
+                id,
+                exited.broker_epoch,
+                |change| change.fenced = FENCE,
+            ));
+        }
+        Ok(Decision { records, reply: () })
     }
 
     /// Handles UnregisterBroker: removes the broker's registration, and the broker from the ISR and

@@ -10,7 +10,7 @@ use crate::protocol::error::ErrorCode::{
     StaleBrokerEpoch, UnknownTopicOrPartition, UnsupportedVersion,
 };
 
-use super::requests::{AssignReplicas, BrokerDisconnected, UnregisterBroker};
+use super::requests::{AssignReplicas, UnregisterBroker};
 use super::testkit::{
     BrokerProcess, assert_refused, cluster_with_brokers, config, count_partition_changes,
     directory_id, new_cluster, new_topic, node_ids, secs, topic_on_brokers, uuid,
@@ -108,7 +108,7 @@ fn the_broker_epoch_is_the_offset_of_the_registration_record() {
 fn a_broker_id_can_be_reused_after_the_session_of_the_old_broker_expires() {
     let (mut cluster, [_]) = cluster_with_brokers([1]);
     let mut request = cluster.registration(1, -1);
-    request.endpoints[0].host = "another".to_owned();
+    request.held_lock = None;
     let refusal = cluster.send(request.clone()).unwrap_err();
     assert_eq!(refusal.code, DuplicateBrokerRegistration);
     cluster.story.sleeps(secs(10));
@@ -331,41 +331,5 @@ fn a_replica_can_lead_after_its_new_log_directory_is_reported() {
     assert_eq!(partition.directories, [other]);
     assert_eq!(partition.leader, NodeId(1));
     assert_eq!(partition.isr, node_ids([1]));
-    cluster.check_reload();
-}
-
-#[test]
-fn a_restarted_broker_registers_at_once_but_one_with_other_directories_does_not() {
-    let (mut cluster, [_]) = cluster_with_brokers([1]);
-    let mut other = cluster.registration(1, -1);
-    other.directories = vec![directory_id(7)];
-    assert_eq!(
-        cluster.send(other).unwrap_err().code,
-        DuplicateBrokerRegistration
-    );
-    cluster.start_broker(1, -1);
-    cluster.check_reload();
-}
-
-#[test]
-fn a_disconnected_broker_is_fenced_early_unless_it_connects_again() {
-    let (mut cluster, [broker, _]) = cluster_with_brokers([1, 2]);
-    cluster.create_topic(topic_on_brokers("t", [1, 2])).unwrap();
-    let closed = |connection| BrokerDisconnected {
-        broker_id: broker.id,
-        connection,
-    };
-    let mut heartbeat = cluster.heartbeat(broker);
-    let first = heartbeat.connection;
-    cluster.send(closed(first)).unwrap();
-    heartbeat.connection.set_port(2);
-    cluster.send(heartbeat.clone()).unwrap();
-    // The end of a connection may be noticed after the next one has opened.
-    cluster.send(closed(first)).unwrap();
-    cluster.story.sleeps(secs(1));
-    assert_eq!(cluster.partition("t", 0).leader, NodeId(1));
-    cluster.send(closed(heartbeat.connection)).unwrap();
-    cluster.story.sleeps(secs(1));
-    assert_eq!(cluster.partition("t", 0).leader, NodeId(2));
     cluster.check_reload();
 }

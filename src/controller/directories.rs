@@ -114,7 +114,9 @@ impl ControllerState {
             self.build_partition_change(topic, index, partition, |change| {
                 change.transition = BrokerTransition::removing(id);
                 // A replica without its log also leaves the eligible leader replicas.
-                change.transition.broker_with_unclean_shutdown = (directory == EMPTY).then_some(id);
+                let without_log = (directory == EMPTY).then_some(id);
+                change.transition.broker_with_unclean_shutdown = without_log;
+                change.transition.broker_with_lost_replica = without_log;
                 change.election = self.election_for_topic(&topic.name);
                 change.isr.retain(|replica| *replica != id);
             })

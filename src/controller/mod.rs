@@ -11,6 +11,7 @@
 //! - `topics`: creating and deleting topics, adding partitions. - `placement`: replica placement.
 //! - `partitions`: ISR changes and leader elections. - `partition_change`: builds one
 //!   PartitionChangeRecord.
+//! - `last_replicas`: the replicas that had all records when a partition lost its leader.
 //! - `reassign`: partition reassignments. - `directories`: replicas in log directories.
 //! - `configs`, `features`, `producer_ids`, `security`: the requests of those names.
 
@@ -20,10 +21,13 @@ mod brokers_test;
 pub(crate) mod configs;
 #[cfg(test)]
 mod configs_test;
+#[cfg(test)]
+mod crashes_test;
 mod directories;
 pub(crate) mod features;
 #[cfg(test)]
 mod features_test;
+mod last_replicas;
 mod partition_change;
 mod partitions;
 #[cfg(test)]
@@ -117,9 +121,8 @@ impl Controller {
                 answer(state.register_broker(now, e), Answer::RegisterBroker)
             }
             Event::Heartbeat(e) => answer(state.process_heartbeat(now, &e), Answer::Heartbeat),
-            Event::BrokerDisconnected(e) => {
-                state.sessions.connection_closed(&e, now.instant);
-                (Vec::new(), Answer::BrokerDisconnected(Ok(())))
+            Event::BrokerExited(e) => {
+                answer(state.fence_exited_broker(now, &e), Answer::BrokerExited)
             }
             Event::UnregisterBroker(e) => {
                 answer(state.unregister_broker(&e), Answer::UnregisterBroker)
@@ -187,6 +190,9 @@ impl Machine for Controller {
         {
             self.state.kraft_version = level.feature_level;
         }
+        self.state
+            .last_replicas
+            .before_replay(&self.state.image, record);
         if let Err(contradiction) = self.state.image.replay(record) {
             // Replay can only fail for a record that this controller has just created; all records
             // read from the log were replayed before.
@@ -202,7 +208,7 @@ impl Machine for Controller {
     fn expire_timer(&mut self, now: Now) -> Outcome<Self> {
         let due = self.state.sessions.timers.pop_due(now.instant);
         let records = due.map_or_else(Vec::new, |due| match due {
-            Deadline::Session(broker) => self.state.fence_expired_broker(broker),
+            Deadline::Session(broker) => self.state.fence_expired_broker(now, broker),
             Deadline::BalanceLeaders => self.state.balance_leaders(now),
             Deadline::UncleanElection => self.state.elect_unclean_leaders(now),
         });

@@ -3,7 +3,9 @@
 //!
 //! A leader must be a live replica. It is searched for in this order: in the ISR; in the ELR if the
 //! ISR is empty; the last known leader if both are empty, which is an unclean election; any replica
-//! if unclean elections are enabled (KIP-966), but last of all one that has lost its log.
+//! if unclean elections are enabled (KIP-966), but last of all one that has lost its log. While the
+//! only candidates of the first two kinds are in doubt (see `sessions`), the partition waits for them
+//! without a leader.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -48,6 +50,7 @@ impl PartitionChangeBuilder<'_> {
         };
         let untouched = record.clone();
         self.complete_reassignment();
+        self.return_isr_to_last_leader();
         let mut elr = self.eligible_leader_replicas();
         self.elect_leader(&mut record, &mut elr);
         self.bump_epoch_when_replicas_leave(&mut record);
@@ -79,6 +82,28 @@ impl PartitionChangeBuilder<'_> {
         self.replicas = replicas;
         self.removing.clear();
         self.adding.clear();
+    }
+
+    /// Without eligible leader replicas, the last member stays in the ISR. If that one has crashed
+    /// too, it is merely the slowest to return, and the last leader takes its place.
+    fn return_isr_to_last_leader(&mut self) {
+        let has_crashed = self.transition.broker_with_unclean_shutdown.is_some();
+        if !self.elr_enabled && has_crashed && self.isr.is_empty() {
+            self.isr.extend(self.best_last_replica());
+        }
+    }
+
+    /// The last leader, or another replica with all committed records if it has lost its disk.
+    fn best_last_replica(&self) -> Option<NodeId> {
+        let ranked = self
+            .state
+            .last_replicas
+            .ranked(self.topic_id, self.index, self.partition);
+        let lost = self.transition.broker_with_lost_replica;
+        let is_registered = |id| self.state.image.brokers.registration(id).is_some();
+        ranked
+            .into_iter()
+            .find(|id| Some(*id) != lost && !self.has_lost_log(*id) && is_registered(*id))
     }
 
     /// The eligible leader replicas after the change. While the ISR is smaller than
@@ -126,9 +151,15 @@ impl PartitionChangeBuilder<'_> {
         let is_preferred = self.election == Election::Preferred;
         let preferred = self.replicas.first().filter(|_| is_preferred);
         let candidates = preferred.into_iter().chain([&self.partition.leader]);
-        let mut candidates = candidates.chain(&self.replicas);
-        if let Some(leader) = candidates.find(|id| self.is_valid_leader(**id, elr)) {
-            return (*leader, false);
+        let candidates = candidates.chain(&self.replicas);
+        let mut valid = candidates
+            .filter(|id| self.is_valid_leader(**id, elr))
+            .peekable();
+        if valid.peek().is_some() {
+            let current = self.partition.leader;
+            let is_vacant = current == NO_LEADER || self.transition.removes(current);
+            let leader = valid.find(|id| !is_vacant || !self.state.sessions.is_in_doubt(**id));
+            return (leader.copied().unwrap_or(NO_LEADER), false);
         }
         if let Some(leader) = self.last_known_leader(elr) {
             return (leader, true);
@@ -226,9 +257,21 @@ impl PartitionChangeBuilder<'_> {
         let before = &self.partition.last_known_elr;
         let led = self.partition.leader;
         let stays_led = led != NO_LEADER && record.leader != NO_LEADER;
-        if record.isr.as_ref().is_some_and(Vec::is_empty) && *before != [led] {
-            record.last_known_elr = Some(vec![led]);
-        } else if (record.leader.0 >= 0 || stays_led) && !before.is_empty() {
+        if record.leader.0 < 0 && !stays_led {
+            let mut last = if led == NO_LEADER {
+                before.clone()
+            } else {
+                vec![led]
+            };
+            // A replica without its disk would end the wait for the others with an empty log.
+            let lost = self.transition.broker_with_lost_replica;
+            if lost.is_some_and(|lost| last == [lost]) {
+                last = self.best_last_replica().map_or(last, |id| vec![id]);
+            }
+            if last != *before {
+                record.last_known_elr = Some(last);
+            }
+        } else if !before.is_empty() {
             record.last_known_elr = Some(Vec::new());
         }
     }

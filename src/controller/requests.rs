@@ -1,9 +1,9 @@
 //! The requests that the controller handles, and their replies.
 
-use core::net::SocketAddr;
-
 use super::Controller;
-use crate::base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, ProducerId, TopicId, Uuid};
+use crate::base::{
+    DirectoryId, LeaderEpoch, LockId, NodeId, PartitionEpoch, ProducerId, TopicId, Uuid,
+};
 pub(crate) use crate::config::alter::{ConfigChange, ConfigOp};
 use crate::machine::request::define_requests;
 use crate::metadata::image::configs::{DynamicOptions, Resource};
@@ -15,7 +15,7 @@ define_requests! {
     Controller;
     RegisterBroker -> Result<BrokerEpoch, Refusal>;
     Heartbeat -> Result<HeartbeatReply, Refusal>;
-    BrokerDisconnected -> Result<(), Refusal>;
+    BrokerExited -> Result<(), Refusal>;
     UnregisterBroker -> Result<(), Refusal>;
     RegisterController -> Result<(), Refusal>;
     CreateTopics -> Result<Vec<(String, Result<CreatedTopic, Refusal>)>, Refusal>;
@@ -65,6 +65,8 @@ pub(crate) struct RegisterBroker {
     pub(crate) previous_broker_epoch: i64,
     /// The newest registration that this one may replace. Brokers of Apache Kafka set no limit.
     pub(crate) known_broker_epoch: Option<BrokerEpoch>,
+    /// The directory lock that the process holds. Brokers of Apache Kafka name none.
+    pub(crate) held_lock: Option<LockId>,
 }
 
 /// The periodic heartbeat of a broker, with the state changes that it requests (BrokerHeartbeat).
@@ -77,15 +79,15 @@ pub(crate) struct Heartbeat {
     pub(crate) want_fence: bool,
     pub(crate) want_shut_down: bool,
     pub(crate) offline_directories: Vec<DirectoryId>,
-    /// The broker's end of the connection.
-    pub(crate) connection: SocketAddr,
 }
 
-/// The end of a connection with heartbeats, from a broker that would open another one at once.
+/// The proven end of a broker's process.
 #[derive(Clone, Debug)]
-pub(crate) struct BrokerDisconnected {
+pub(crate) struct BrokerExited {
     pub(crate) broker_id: NodeId,
-    pub(crate) connection: SocketAddr,
+    pub(crate) broker_epoch: BrokerEpoch,
+    /// The epochs of the brokers that have responded since.
+    pub(crate) responding: Vec<BrokerEpoch>,
 }
 
 /// The state of a broker according to the controller, as the reply to its heartbeat.

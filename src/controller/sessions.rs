@@ -11,22 +11,19 @@
 //!   ^         leads no partition, and all active brokers have read the metadata          │
 //!   └────────────────────────────── session expires ─────────────────────────────────────┘
 //! ```
+//!
+//! An unfenced broker is *in doubt* while it may have failed together with another node: from the
+//! start of this controller, or from the failure of another broker, until its next sign of life. It
+//! keeps its session and its partitions, but does not succeed a leader. Otherwise leadership would
+//! pass through brokers that are down, and the last of them would count as the last leader.
 
-use core::net::SocketAddr;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use crate::base::NodeId;
 use crate::base::timers::Timers;
 
-use super::requests::{BrokerDisconnected, Heartbeat};
-
-/// The rest of a session after its connection has closed. The operating system closes it when the
-/// process ends, so its partitions need not wait for the session timeout.
-const RECONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// The first session of a broker that is also a voter. It learns of a new controller at once,
-/// unless it has ended together with the former one.
-pub(super) const VOTER_TIMEOUT: Duration = Duration::from_millis(1500);
+use super::requests::Heartbeat;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum Deadline {
@@ -60,10 +57,10 @@ struct BrokerSession {
     /// The last metadata offset when the controlled shutdown began, or `None` if the broker is not
     /// stopping. The broker may stop once all active brokers have read up to this offset.
     shutdown_offset: Option<i64>,
-    /// The end of the broker's session, or `None` if the broker has sent no heartbeat yet.
+    /// The end of the broker's session, or `None` if it has none.
     valid_until: Option<Instant>,
-    /// The connection of the last heartbeat.
-    connection: Option<SocketAddr>,
+    /// The time of the last sign of life, or `None` if the broker is in doubt.
+    last_seen: Option<Instant>,
 }
 
 impl BrokerSession {
@@ -103,7 +100,7 @@ impl BrokerSessions {
             metadata_offset: -1,
             shutdown_offset: None,
             valid_until: None,
-            connection: None,
+            last_seen: None,
         });
         session.fenced = fenced;
     }
@@ -121,21 +118,32 @@ impl BrokerSessions {
         }
     }
 
-    /// Lets a session end at `until` at the latest, unless another heartbeat arrives.
-    pub(super) fn shorten_session(&mut self, id: NodeId, until: Instant) {
-        if let Some(session) = self.brokers.get_mut(&id)
-            && session.valid_until > Some(until)
-        {
-            session.valid_until = Some(until);
-            self.timers.set(Deadline::Session(id), until);
+    /// Records a sign of life, and returns whether the broker was in doubt.
+    pub(super) fn confirm(&mut self, id: NodeId, now: Instant) -> bool {
+        let session = self.brokers.get_mut(&id);
+        session.is_some_and(|session| session.last_seen.replace(now).is_none())
+    }
+
+    /// Puts all brokers in doubt.
+    pub(super) fn doubt_all(&mut self) {
+        for session in self.brokers.values_mut() {
+            session.last_seen = None;
         }
     }
 
-    pub(super) fn connection_closed(&mut self, event: &BrokerDisconnected, now: Instant) {
-        let session = self.brokers.get(&event.broker_id);
-        if session.is_some_and(|session| session.connection == Some(event.connection)) {
-            self.shorten_session(event.broker_id, now + RECONNECT_TIMEOUT);
+    /// Puts the brokers in doubt that have been silent for half a session.
+    pub(super) fn doubt_silent(&mut self, now: Instant) {
+        for session in self.brokers.values_mut() {
+            session
+                .last_seen
+                .take_if(|seen| *seen + self.timeout / 2 < now);
         }
+    }
+
+    pub(super) fn is_in_doubt(&self, id: NodeId) -> bool {
+        self.brokers
+            .get(&id)
+            .is_some_and(|session| session.last_seen.is_none())
     }
 
     pub(super) fn has_valid_session(&self, id: NodeId, now: Instant) -> bool {
@@ -204,7 +212,6 @@ impl BrokerSessions {
             return;
         };
         session.fenced = next.is_fenced();
-        session.connection = Some(heartbeat.connection);
         if next == BrokerControlState::ShutdownNow {
             // The next process with this id may register at once.
             session.valid_until = None;

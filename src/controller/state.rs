@@ -13,9 +13,10 @@ use crate::metadata::version::MetadataVersion;
 use crate::protocol::error::{ErrorCode, Refusal};
 
 use super::configs::ConfigRules;
+use super::last_replicas::LastReplicas;
 use super::partition_change::PartitionChangeBuilder;
 use super::requests::Election;
-use super::sessions::{BrokerSessions, Deadline, VOTER_TIMEOUT};
+use super::sessions::{BrokerSessions, Deadline};
 
 /// The settings of a controller, fixed while it runs, and its sources of random values.
 pub(crate) struct ControllerSettings {
@@ -26,6 +27,8 @@ pub(crate) struct ControllerSettings {
     /// The other voters of the quorum, which must be registered before a feature level is raised.
     pub(crate) voters: Vec<NodeId>,
     pub(crate) session_timeout: Duration,
+    /// The option `broker.exit.detection.enable`.
+    pub(crate) detects_exits: bool,
     pub(crate) num_partitions: i32,
     pub(crate) default_replication_factor: i16,
     /// The option `min.insync.replicas` in this node's configuration file.
@@ -56,6 +59,7 @@ pub(super) struct ControllerState {
     pub(super) image: MetadataImage,
     pub(super) settings: Arc<ControllerSettings>,
     pub(super) sessions: BrokerSessions,
+    pub(super) last_replicas: LastReplicas,
     /// The finalized level of kraft.version, which the image does not contain.
     pub(super) kraft_version: i16,
     pub(super) deferred_registrations: DeferredRegistrations,
@@ -78,6 +82,8 @@ pub(super) struct BrokerTransition {
     pub(super) broker_to_add: Option<NodeId>,
     /// The broker that restarted after an unclean shutdown and leaves both ISR and ELR.
     pub(super) broker_with_unclean_shutdown: Option<NodeId>,
+    /// The broker that restarted without the log of the replica.
+    pub(super) broker_with_lost_replica: Option<NodeId>,
 }
 
 impl BrokerTransition {
@@ -88,7 +94,7 @@ impl BrokerTransition {
         }
     }
 
-    fn removes(self, id: NodeId) -> bool {
+    pub(super) fn removes(self, id: NodeId) -> bool {
         self.broker_to_remove == Some(id) || self.broker_with_unclean_shutdown == Some(id)
     }
 }
@@ -107,9 +113,6 @@ impl ControllerState {
                 sessions.extend_session(broker.id, now.instant);
             }
         }
-        for voter in &settings.voters {
-            sessions.shorten_session(*voter, now.instant + VOTER_TIMEOUT);
-        }
         let unclean_election_interval = Some(settings.unclean_election_interval);
         for (deadline, interval) in [
             (Deadline::BalanceLeaders, settings.balance_interval),
@@ -120,6 +123,7 @@ impl ControllerState {
             }
         }
         Self {
+            last_replicas: LastReplicas::of(&image),
             image,
             settings,
             sessions,

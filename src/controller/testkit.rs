@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::base::{DirectoryId, NodeId, Uuid};
+use crate::base::{DirectoryId, LockId, NodeId, Uuid};
 use crate::machine::Now;
 use crate::machine::request::Request;
 use crate::machine::testkit::{ReplayableMachine, Scenario};
@@ -68,6 +68,7 @@ pub(crate) fn test_settings() -> Arc<ControllerSettings> {
         cluster_id: "a-cluster".to_owned(),
         voters: vec![NodeId(100)],
         session_timeout: secs(9),
+        detects_exits: true,
         num_partitions: 1,
         default_replication_factor: 1,
         min_insync_replicas: 1,
@@ -163,10 +164,13 @@ impl TestCluster {
 
     pub(super) fn registration(&self, broker: i32, previous_broker_epoch: i64) -> RegisterBroker {
         self.incarnations.set(self.incarnations.get() + 1);
+        let lock = LockId(broker.into());
         RegisterBroker {
             cluster_id: "a-cluster".to_owned(),
             broker_id: NodeId(broker),
-            incarnation_id: uuid(self.incarnations.get()),
+            incarnation_id: lock.mark(Uuid(
+                (u128::from(self.incarnations.get()) << 64).to_be_bytes(),
+            )),
             endpoints: vec![Endpoint {
                 name: "PLAINTEXT".to_owned(),
                 host: format!("host{broker}"),
@@ -179,6 +183,7 @@ impl TestCluster {
             directories: vec![directory_id(broker)],
             previous_broker_epoch,
             known_broker_epoch: None,
+            held_lock: Some(lock),
         }
     }
 
@@ -203,7 +208,6 @@ impl TestCluster {
             want_fence: false,
             want_shut_down: false,
             offline_directories: Vec::new(),
-            connection: ([127, 0, 0, 1], 1).into(),
         }
     }
 

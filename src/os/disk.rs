@@ -10,9 +10,12 @@ use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
+use twox_hash::XxHash3_64;
+
 use super::page_cache;
 #[cfg(test)]
 use super::{sim, sim_disk};
+use crate::base::LockId;
 
 /// The number of bytes that one call of [`with_nonblocking_reads`] may read.
 const NONBLOCKING_READ_BYTES: usize = 128 << 10;
@@ -302,6 +305,20 @@ impl Disk {
         nix::fcntl::Flock::lock(file, mode)
             .map(|flock| FileLock { _flock: flock })
             .map_err(|(_, errno)| errno.into())
+    }
+
+    /// The id of the lock of a directory; `None` if the system does not identify its boot.
+    pub(crate) fn lock_id(self, dir: &Path) -> Option<LockId> {
+        let hash = |text: String| LockId(XxHash3_64::oneshot(text.as_bytes()).cast_signed());
+        // The numbers of inodes differ between two runs of a simulation.
+        #[cfg(test)]
+        if let Some(boot) = sim::host::boot_id() {
+            return Some(hash(format!("{boot} {}", dir.file_name()?.display())));
+        }
+        let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok();
+        let boot = boot.filter(|id| !id.trim().is_empty())?;
+        let meta = fs::metadata(dir).ok()?;
+        Some(hash(format!("{boot} {} {}", meta.dev(), meta.ino())))
     }
 
     /// The space of the file system that contains `path`.

@@ -42,10 +42,10 @@ impl TcpStream {
         }
     }
 
-    #[cfg(test)]
     pub(crate) fn peer_addr(&self) -> io::Result<SocketAddr> {
         match self {
             Self::Real(stream) => stream.peer_addr(),
+            #[cfg(test)]
             Self::Simulated(stream) => Ok(stream.peer_addr()),
         }
     }

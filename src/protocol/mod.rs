@@ -10,6 +10,7 @@
 //! - `error`: error codes and refusals.
 //! - `subscription`: subscriptions and assignments of consumer groups.
 //! - `voter`: the API for messages between controllers. - `tags`: fields added to Kafka's messages.
+//! - `process_check`: the field that shows whether a connection leads straight to a process.
 
 pub(crate) mod alter_partition;
 pub(crate) mod chunk;
@@ -19,6 +20,7 @@ pub(crate) mod fetch;
 pub(crate) mod follower_fetch;
 pub(crate) mod frame;
 pub(crate) mod header;
+pub(crate) mod process_check;
 pub(crate) mod produce;
 pub(crate) mod records;
 pub(crate) mod request;

@@ -12,9 +12,16 @@ pub(crate) const COMMITTED_END_OFFSET: i32 = 1000;
 /// as 64 bits. The controller returns STALE_BROKER_EPOCH if another process has registered since.
 pub(crate) const KNOWN_BROKER_EPOCH: i32 = 1000;
 
-/// In a BrokerHeartbeat request, without content: the broker sends another heartbeat at once if
-/// this connection closes. A missing one then shows that the broker has ended.
-pub(crate) const RECONNECTS_AT_ONCE: i32 = 1000;
+/// In a BrokerRegistration request: the id of the directory lock that the sender holds, as 64 bits. A
+/// process whose incarnation id ends with it held the same lock, and so has ended.
+pub(crate) const HELD_LOCK: i32 = 1001;
+
+// Tag 1000 of BrokerHeartbeat must stay unused: controllers of earlier releases fence a broker that
+// sends it whenever its connection closes.
+
+/// In an ApiVersions request: the incarnation id and the ends of the connection that the sender
+/// expects. In the response: whether they are right. See [`super::process_check`].
+pub(crate) const PROCESS_CHECK: i32 = 1000;
 
 /// In a marker of WriteTxnMarkers, without content: the marker has the epoch of the producer's next
 /// transaction. A copy that arrives late must not end that one.

@@ -8,7 +8,7 @@ use tracing::info;
 use super::fault::Fault;
 use super::listeners::BoundListeners;
 use super::parts::NodeParts;
-use super::settings;
+use super::{exit_watch, settings};
 use crate::api::controller::{ActiveController, ControllerServices};
 use crate::api::{ApiDispatcher, LocalDispatcher};
 use crate::base::NodeId;
@@ -40,6 +40,11 @@ pub(super) async fn start(
         // This saves the first requests a retry.
         active.wait_until_available().await;
     }
+    let config = node.options.startup_config();
+    // Without a listener, a controller has no broker but that of its own process.
+    if config.broker_exit_detection_enable && !config.endpoints.controllers.is_empty() {
+        exit_watch::start(node, active.clone());
+    }
     let services = Arc::new(ControllerServices {
         node: node.services(node.quorum.image(), listener_tasks),
         active,
@@ -50,7 +55,7 @@ pub(super) async fn start(
         node,
         listener_tasks,
     )?;
-    let listener = settings::controller_listener(node.options.startup_config());
+    let listener = settings::controller_listener(config);
     Ok(Arc::new(LocalDispatcher::new(services, listener)))
 }
 

@@ -2,11 +2,11 @@
 //! (BrokerLifecycleManager).
 //!
 //! Besides at its interval, a heartbeat is sent whenever something waits for it: a new controller, a
-//! closed connection, a failed directory, or another broker that is shutting down.
+//! failed directory, or another broker that is shutting down or was fenced.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
@@ -17,7 +17,6 @@ use crate::base::{DirectoryId, NodeId};
 use crate::client::{ControllerChannel, ControllerLocation};
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
-use crate::protocol::tags;
 use crate::quorum::PublishedImage;
 
 /// How long a stopping broker waits until the controller has moved its leaderships away.
@@ -148,6 +147,7 @@ impl Heartbeats {
     async fn run(mut self) -> Result<(), &'static str> {
         let (mut reported_directories, mut last_failure) = (0, None);
         loop {
+            let unfenced = unfenced_epochs(&self.metadata.borrow());
             let request = self.next_request();
             if request.offline_log_dirs.len() > reported_directories {
                 self.unreported.record(clock::now());
@@ -185,7 +185,7 @@ impl Heartbeats {
             } else {
                 self.interval
             };
-            self.wait_until_due(interval, request.current_metadata_offset)
+            self.wait_until_due(interval, request.current_metadata_offset, &unfenced)
                 .await;
         }
     }
@@ -201,7 +201,6 @@ impl Heartbeats {
             .with_want_fence(wanted == WantedState::Fenced)
             .with_want_shut_down(wanted == WantedState::ShutDown)
             .with_offline_log_dirs(failed.iter().map(|id| id.0.into()).collect())
-            .with_unknown_tagged_field(tags::RECONNECTS_AT_ONCE, Bytes::new())
     }
 
     fn check_may_continue(&self) -> Result<(), &'static str> {
@@ -223,7 +222,13 @@ impl Heartbeats {
         Ok(())
     }
 
-    async fn wait_until_due(&mut self, interval: Duration, reported_offset: i64) {
+    /// `unfenced` has the epochs of the brokers that were unfenced at the last heartbeat.
+    async fn wait_until_due(
+        &mut self,
+        interval: Duration,
+        reported_offset: i64,
+        unfenced: &BTreeSet<i64>,
+    ) {
         let id = self.node_id;
         let is_awaited = |it: &PublishedImage| {
             let is_any_stopping = || {
@@ -231,7 +236,10 @@ impl Heartbeats {
                     .alive_brokers()
                     .any(|broker| broker.in_controlled_shutdown)
             };
-            it.end_offset - 1 > reported_offset && (is_fenced(it, id) || is_any_stopping())
+            // The partitions of a fenced broker may wait for a sign of life from this one.
+            let is_any_gone = || !unfenced.is_subset(&unfenced_epochs(it));
+            it.end_offset - 1 > reported_offset
+                && (is_fenced(it, id) || is_any_stopping() || is_any_gone())
         };
         tokio::select! {
             biased;
@@ -239,10 +247,13 @@ impl Heartbeats {
             Ok(()) = self.failed_directories.changed() => {}
             Ok(()) = self.controllers.changed() => {}
             Ok(_) = self.metadata.wait_for(is_awaited) => {}
-            () = self.channel.connection_closed() => {}
             () = clock::sleep(interval) => {}
         }
     }
+}
+
+fn unfenced_epochs(metadata: &PublishedImage) -> BTreeSet<i64> {
+    metadata.image.alive_brokers().map(|it| it.epoch).collect()
 }
 
 fn is_fenced(metadata: &PublishedImage, broker: NodeId) -> bool {

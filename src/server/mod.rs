@@ -4,6 +4,7 @@
 //! - `parts`: what both roles share. - `listeners`: their sockets. - `fault`: why a start fails.
 //! - `broker`: starts and stops the broker.
 //! - `controller`: runs the active controller while this node leads the quorum.
+//! - `exit_watch`: finds proof that the process of a broker has ended.
 //! - `option_rules`: decides which options the controller accepts.
 //! - `registration`: registers both roles with the active controller.
 //! - `lifecycle`: heartbeats and controlled shutdown of the broker.
@@ -18,6 +19,7 @@ mod assignments;
 mod broker;
 pub(crate) mod controller;
 mod dirs;
+mod exit_watch;
 mod fault;
 mod lifecycle;
 mod listeners;

@@ -62,10 +62,13 @@ impl Node {
             .with_endpoints(&endpoints);
         let connector = settings.connector.clone();
         let quorum = Quorum::start(settings, Disk, &tasks, None).await?;
+        let lock_id = Disk.lock_id(&dirs::metadata_dir(options.startup_config()));
+        let random_id = random::random_uuid();
         let parts = NodeParts {
             id,
             cluster_id: opened.cluster_id,
-            incarnation_id: random::random_uuid(),
+            incarnation_id: lock_id.map_or(random_id, |lock| lock.mark(random_id)),
+            lock_id,
             options,
             tls,
             quorum: quorum.clone(),

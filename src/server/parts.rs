@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use crate::api::context::NodeServices;
-use crate::base::{NodeId, Uuid};
+use crate::base::{LockId, NodeId, Uuid};
 use crate::config::options::Options;
 use crate::os::tasks::{Tasks, WorkerPool};
 use crate::quorum::{PublishedImage, QuorumView};
@@ -14,8 +14,10 @@ use crate::security::tls::TlsListeners;
 pub(super) struct NodeParts {
     pub(super) id: NodeId,
     pub(super) cluster_id: String,
-    /// A random id of this process.
+    /// A random id of this process, which ends with `lock_id`.
     pub(super) incarnation_id: Uuid,
+    /// The id of this process's lock of the metadata directory, if the system provides one.
+    pub(super) lock_id: Option<LockId>,
     pub(super) options: Arc<Options>,
     pub(super) tls: TlsListeners,
     pub(super) quorum: QuorumView,
@@ -36,6 +38,7 @@ impl NodeParts {
         Arc::new(NodeServices {
             node_id: self.id,
             cluster_id: self.cluster_id.clone(),
+            incarnation_id: self.incarnation_id,
             options: self.options.clone(),
             tls: self.tls.clone(),
             listeners_without_host: self

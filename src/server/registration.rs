@@ -109,7 +109,7 @@ pub(super) async fn register_broker(
     controller_registered: Option<oneshot::Receiver<()>>,
 ) -> Result<i64, Fault> {
     let config = node.options.startup_config();
-    let request = registration!(
+    let mut request = registration!(
         BrokerRegistrationRequest,
         broker_registration_request,
         endpoints
@@ -120,6 +120,10 @@ pub(super) async fn register_broker(
     .with_rack(config.broker_rack.clone().map(Into::into))
     .with_log_dirs(dirs.dirs().iter().map(|dir| dir.id().0.into()).collect())
     .with_previous_broker_epoch(clean_epoch(dirs, config.data_dirs().len()).unwrap_or(-1));
+    if let Some(lock) = node.lock_id {
+        let field = lock.0.to_be_bytes().to_vec().into();
+        request.unknown_tagged_fields.insert(tags::HELD_LOCK, field);
+    }
     let mut reason = None;
     let attempts = async {
         if let Some(registered) = controller_registered {

@@ -83,12 +83,23 @@ pub(super) fn controller_listener(config: &BrokerConfig) -> &str {
 /// Connects to the listener with this name on other nodes.
 pub(super) fn connector(options: &Arc<Options>, listener: &str) -> NodeConnector {
     let protocol = options.startup_config().endpoints.protocol(listener);
-    let tls = protocol
-        .is_some_and(SecurityProtocol::uses_tls)
-        .then(|| -> TlsSource {
-            let tls = OutgoingTls::new(options.clone(), listener);
-            Arc::new(move || tls.client_config().map_err(io::Error::other))
-        });
+    connector_with(
+        options,
+        listener,
+        protocol.is_some_and(SecurityProtocol::uses_tls),
+    )
+}
+
+/// The same for a listener whose protocol this node's options need not name.
+pub(super) fn connector_with(
+    options: &Arc<Options>,
+    listener: &str,
+    uses_tls: bool,
+) -> NodeConnector {
+    let tls = uses_tls.then(|| -> TlsSource {
+        let tls = OutgoingTls::new(options.clone(), listener);
+        Arc::new(move || tls.client_config().map_err(io::Error::other))
+    });
     NodeConnector::new(listener, tls)
 }
 
@@ -104,6 +115,7 @@ pub(super) fn controller_settings(node: &NodeParts) -> controller::state::Contro
         cluster_id: node.cluster_id.clone(),
         voters: node.quorum.other_voters().to_vec(),
         session_timeout: duration_from_ms(config.broker_session_timeout_ms.into()),
+        detects_exits: config.broker_exit_detection_enable,
         num_partitions: config.num_partitions,
         default_replication_factor: config.default_replication_factor.try_into().unwrap_or(1),
         min_insync_replicas: config.min_insync_replicas,

@@ -31,6 +31,7 @@ pub(crate) struct Host {
     /// A crash that happens after this number of further disk operations.
     pub(crate) planned_crash: Cell<Option<(usize, Crash)>>,
     dir: PathBuf,
+    boots: Cell<u32>,
     pub(super) operations: Arc<Mutex<OperationLog>>,
 }
 
@@ -46,6 +47,7 @@ impl Host {
             disk_failure: Cell::new(None),
             planned_crash: Cell::new(None),
             dir,
+            boots: Cell::new(0),
             operations: Arc::default(),
         })
     }
@@ -84,6 +86,7 @@ impl Host {
     /// Boots the host if it has lost power. A random part of the unsynced changes is then gone.
     pub(super) fn power_on(&self) {
         if super::net::power_on(self.ip()) {
+            self.boots.set(self.boots.get() + 1);
             let mut operations = self.operations.lock();
             let disk = operations.crash_before(operations.len(), &mut super::below);
             disk.restore(&self.dir, &self.dir).unwrap();
@@ -101,6 +104,12 @@ impl Host {
 pub(in crate::os) fn wall_ms() -> Option<i64> {
     let offset_ms = Process::current()?.host.clock_offset_ms.get();
     Some(START_WALL_MS + i64::try_from(super::elapsed().as_millis()).unwrap() + offset_ms)
+}
+
+/// Identifies the current host until it loses power; `None` outside of simulated processes.
+pub(in crate::os) fn boot_id() -> Option<String> {
+    let host = &Process::current()?.host;
+    Some(format!("{}-{}", host.id, host.boots.get()))
 }
 
 /// Fails if the current process cannot change its disk. A process that crashes here runs on until

@@ -1,0 +1,250 @@
+//! Finds proof that the process of a broker has ended, so that it is fenced before its session ends.
+//!
+//! Every controller keeps an idle connection to each unfenced broker. Standbys do so too, since the
+//! process that ends may be that of the active controller. The proof has three parts:
+//!
+//! 1. The connection leads straight to the registered process: no proxy can have closed it.
+//! 2. The other end closes it in order. The kernel does that for a process that ends, whereas a
+//!    firewall resets or drops connections.
+//! 3. The same address then refuses a connection, so the broker did not just close an idle one.
+//!
+//! Anything less proves nothing, and the session timeout applies.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::sync::watch;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tracing::info;
+
+use super::parts::NodeParts;
+use super::settings;
+use crate::api::controller::ActiveController;
+use crate::base::Uuid;
+use crate::client::{ClientError, Connection, NodeConnector, api_versions_request};
+use crate::config::SecurityProtocol;
+use crate::config::options::Options;
+use crate::controller::requests::{BrokerEpoch, BrokerExited};
+use crate::metadata::image::brokers::BrokerRegistration;
+use crate::metadata::record::Endpoint;
+use crate::os::tasks::Tasks;
+use crate::os::{clock, net};
+use crate::protocol::process_check::{ProcessCheck, Route};
+use crate::protocol::tags;
+use crate::quorum::PublishedImage;
+
+/// The time limit for opening a connection, and for each request on it.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The delay between attempts to connect is a quarter of the time that they have failed, within
+/// these bounds. A broker opens its port just after it is unfenced.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(5);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
+/// The time after which a broker that cannot be watched is logged.
+const NOTICE_DELAY: Duration = Duration::from_secs(5);
+/// The delays before the attempts to be refused. An ending process closes its sockets one by one.
+const REFUSAL_DELAYS_MS: [u64; 4] = [0, 2, 10, 50];
+/// How long the fencing waits for a port to refuse, and then for the other brokers to respond.
+const CHECK_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Watches all unfenced brokers of other processes until the node stops.
+pub(super) fn start(node: &NodeParts, active: ActiveController) {
+    let watcher = Arc::new(Watcher {
+        incarnation_id: node.incarnation_id,
+        client_id: format!("controller-{}", node.id),
+        options: node.options.clone(),
+        images: node.quorum.image(),
+        active,
+    });
+    let watching = watcher.follow_metadata(node.tasks.clone());
+    node.tasks.spawn_until_stopped("exit-watches", watching);
+}
+
+struct Watcher {
+    incarnation_id: Uuid,
+    client_id: String,
+    options: Arc<Options>,
+    images: watch::Receiver<PublishedImage>,
+    active: ActiveController,
+}
+
+/// Why a connection to a broker cannot prove its exit.
+#[derive(Debug, thiserror::Error)]
+enum Unwatchable {
+    #[error("it has no listener without SASL")]
+    NoListener,
+    #[error("it runs Apache Kafka or an earlier release")]
+    NoCheck,
+    #[error("its address leads through a proxy or is translated")]
+    Indirect,
+    #[error("its address leads to another process")]
+    OtherProcess,
+    #[error(transparent)]
+    Connection(#[from] ClientError),
+}
+
+impl Watcher {
+    /// Keeps one task for each unfenced broker.
+    async fn follow_metadata(self: Arc<Self>, tasks: Tasks) {
+        let (mut images, mut watches) = (self.images.clone(), BTreeMap::new());
+        loop {
+            let brokers = self.unfenced_brokers();
+            watches.retain(|epoch, _| brokers.contains_key(epoch));
+            for (epoch, broker) in brokers {
+                watches.entry(epoch).or_insert_with(|| {
+                    let token = CancellationToken::new();
+                    let watch = Box::pin(self.clone().watch(broker));
+                    let watch = token.clone().run_until_cancelled_owned(watch);
+                    tasks.spawn_until_stopped("exit-watch", async { watch.await.unwrap_or(()) });
+                    token.drop_guard()
+                });
+            }
+            if images.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn unfenced_brokers(&self) -> BTreeMap<BrokerEpoch, Arc<BrokerRegistration>> {
+        let published = self.images.borrow();
+        let brokers = published.image.alive_brokers();
+        brokers.map(|it| (it.epoch, it.clone())).collect()
+    }
+
+    /// Reports the exit of a broker as soon as this controller is active.
+    async fn watch(self: Arc<Self>, broker: Arc<BrokerRegistration>) {
+        if broker.incarnation_id == self.incarnation_id {
+            return;
+        }
+        let mut active = self.active.clone();
+        loop {
+            self.wait_for_exit(&broker).await;
+            loop {
+                active.wait_until_available().await;
+                let responding = self.responding_brokers().await;
+                if responding.contains(&broker.epoch) {
+                    break;
+                }
+                let exited = BrokerExited {
+                    broker_id: broker.id,
+                    broker_epoch: broker.epoch,
+                    responding,
+                };
+                if active.send(exited).await.is_ok() {
+                    return;
+                }
+                clock::sleep(CHECK_TIMEOUT).await;
+            }
+        }
+    }
+
+    async fn wait_for_exit(&self, broker: &BrokerRegistration) {
+        let (mut failing_since, mut is_logged) = (clock::now(), false);
+        loop {
+            match self.connect_directly(broker).await {
+                Ok(mut connection) => {
+                    let ([_, address], opened) = (connection.ends(), clock::now());
+                    if connection.closed().await && refuses_connections(address).await {
+                        return;
+                    }
+                    // A broker that closes each connection at once must not cause a busy loop.
+                    if clock::now() > opened + CHECK_TIMEOUT {
+                        failing_since = clock::now();
+                    }
+                }
+                Err(cause) if !is_logged && clock::now() > failing_since + NOTICE_DELAY => {
+                    info!(
+                        broker = %broker.id, %cause,
+                        "this controller cannot detect the exit of a broker before its session ends"
+                    );
+                    is_logged = true;
+                }
+                Err(_) => {}
+            }
+            let delay = clock::now().duration_since(failing_since) / 4;
+            clock::sleep(delay.clamp(RETRY_DELAY_MIN, RETRY_DELAY_MAX)).await;
+        }
+    }
+
+    /// The epochs of the brokers that respond now. Others may have failed together with the one that
+    /// has exited, and must not become its successors.
+    async fn responding_brokers(&self) -> Vec<BrokerEpoch> {
+        let brokers = self.unfenced_brokers().into_values();
+        let checks = brokers.map(async |broker| {
+            let responds = broker.incarnation_id == self.incarnation_id
+                || matches!(
+                    timeout(CHECK_TIMEOUT, self.connect_directly(&broker)).await,
+                    Ok(Ok(_) | Err(Unwatchable::Indirect | Unwatchable::NoCheck))
+                );
+            responds.then_some(broker.epoch)
+        });
+        join_all(checks).await.into_iter().flatten().collect()
+    }
+
+    /// Opens a connection that leads straight to the registered process of a broker.
+    async fn connect_directly(
+        &self,
+        broker: &BrokerRegistration,
+    ) -> Result<Connection, Unwatchable> {
+        let (endpoint, connector) = self.listener_of(broker).ok_or(Unwatchable::NoListener)?;
+        let opening = connector.connect(
+            &endpoint.host,
+            endpoint.port,
+            &self.client_id,
+            REQUEST_TIMEOUT,
+        );
+        let mut connection = opening.await?;
+        let [client, server] = connection.ends();
+        let check = ProcessCheck {
+            incarnation_id: broker.incarnation_id,
+            client,
+            server,
+        };
+        let request =
+            api_versions_request().with_unknown_tagged_field(tags::PROCESS_CHECK, check.encode());
+        let response = connection.call(&request).await?;
+        let field = response.unknown_tagged_fields.get(&tags::PROCESS_CHECK);
+        match field.and_then(|field| Route::decode(field)) {
+            Some(Route::Direct) => Ok(connection),
+            Some(Route::Indirect) => Err(Unwatchable::Indirect),
+            Some(Route::OtherProcess) => Err(Unwatchable::OtherProcess),
+            None => Err(Unwatchable::NoCheck),
+        }
+    }
+
+    /// Chooses the inter-broker listener. The options of a node that is only a controller need not
+    /// name it, nor hold a key for it, so a listener without TLS comes next.
+    fn listener_of<'a>(
+        &self,
+        broker: &'a BrokerRegistration,
+    ) -> Option<(&'a Endpoint, NodeConnector)> {
+        let inter_broker = &self.options.startup_config().endpoints.inter_broker;
+        let uses_tls = |it: &Endpoint| it.security_protocol == SecurityProtocol::Ssl.id();
+        let usable = broker
+            .endpoints
+            .iter()
+            .filter(|it| uses_tls(it) || it.security_protocol == SecurityProtocol::Plaintext.id());
+        let endpoint = usable.min_by_key(|it| (it.name != *inter_broker, uses_tls(it)))?;
+        let connector = settings::connector_with(&self.options, &endpoint.name, uses_tls(endpoint));
+        Some((endpoint, connector))
+    }
+}
+
+/// Whether no process listens at an address. Its host name may already stand for another one.
+async fn refuses_connections(address: SocketAddr) -> bool {
+    let attempts = async {
+        for delay_ms in REFUSAL_DELAYS_MS {
+            clock::sleep(Duration::from_millis(delay_ms)).await;
+            let connected = net::connect(&address.ip().to_string(), address.port()).await;
+            if connected.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
+                return true;
+            }
+        }
+        false
+    };
+    timeout(CHECK_TIMEOUT, attempts).await.unwrap_or(false)
+}
