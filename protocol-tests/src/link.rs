@@ -169,12 +169,13 @@ impl Shared {
 
     fn set_mode(&self, mode: Mode) {
         let mut state = self.state();
-        state.mode = mode;
-        if matches!(mode, Mode::Refuse | Mode::Dropped) {
-            // The socket stops listening, but keeps its port. A second shutdown fails harmlessly.
-            let _ = socket::shutdown(self.listener.as_raw_fd(), socket::Shutdown::Read);
-        } else {
+        let was_listening = std::mem::replace(&mut state.mode, mode) != Mode::Refuse;
+        if !matches!(mode, Mode::Refuse | Mode::Dropped) {
             socket::listen(&self.listener, Backlog::MAXCONN).expect("the port is still bound");
+        } else if was_listening {
+            // The socket stops listening, but keeps its port. Connections that it accepts later would
+            // inherit a second shutdown.
+            let _ = socket::shutdown(self.listener.as_raw_fd(), socket::Shutdown::Read);
         }
         if mode != Mode::Forward {
             state.reset_connections();
