@@ -247,7 +247,8 @@ fn a_killed_broker_is_replaced_and_returns_long_before_its_session_ends() {
 #[test]
 fn nodes_that_must_not_join_are_given_the_cause() {
     let mut cluster = Cluster::prepare(&[BOTH, BOTH, BOTH, BROKER], &[]);
-    cluster.start_nodes(&[1, 2]);
+    cluster.start_nodes(&[1, 2, 3]);
+    cluster.stop(3);
     let mut check = |id, options: &[(&str, &str)], cause: &str| {
         let node = cluster.node_mut(id);
         let _ = fs::remove_dir_all(node.log_dir());

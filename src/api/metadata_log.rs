@@ -219,20 +219,12 @@ pub(super) async fn voter_message(
     request: Arc<VoterMessageRequest>,
 ) -> Result<Reply<VoterMessageResponse>, Refusal> {
     ctx.authorize_node()?;
-    let is_first = !ctx.session.end.is_watched();
-    let response = ctx
-        .node
-        .quorum
-        .handle_voter_request(request.0.clone(), ctx.session.end.watch())
-        .await;
-    let content = response.map_err(|reason| {
-        // The sender repeats its request on the same connection, and logs each new reason itself.
-        if is_first {
-            let (listener, peer) = (&ctx.session.listener, ctx.session.peer);
-            tracing::warn!(%listener, %peer, %reason, "the request of a controller is refused");
-        }
-        Refusal::new(ErrorCode::InvalidRequest, reason.message_for_sender())
-    })?;
+    let (peer, connection) = (ctx.session.peer, ctx.session.end.watch());
+    let quorum = &ctx.node.quorum;
+    let response = quorum.handle_voter_request(request.0.clone(), peer, connection);
+    let content = response
+        .await
+        .map_err(|reason| Refusal::new(ErrorCode::InvalidRequest, reason.message_for_sender()))?;
     Ok(VoterMessageResponse {
         error_code: 0,
         content,

@@ -66,6 +66,11 @@ impl ConnectionPool {
         Ok(response)
     }
 
+    /// Closes the connections to one node, each after its current request.
+    pub(crate) fn disconnect(&self, node: NodeId) {
+        self.nodes.lock().remove(&node);
+    }
+
     /// Closes all connections, each after its current request.
     pub(crate) fn close(&self) {
         self.nodes.lock().clear();

@@ -1,18 +1,15 @@
 //! Connections to the controller listeners of the other voters.
 
-use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::peers::{RequestError, ResponseFuture, VoterTransport};
 use super::shared::Shared;
-use super::transport::{ResponseFuture, VoterTransport};
 use crate::base::NodeId;
 use crate::client::ConnectionPool;
 use crate::protocol::voter::VoterMessageRequest;
-
-/// A request gets the time limit of requests once more for each such number of bytes.
-const BYTES_PER_TIMEOUT: usize = 2 << 20;
 
 /// Keeps the connections open between requests: to a follower, a closed connection means that its
 /// leader has stopped.
@@ -37,25 +34,34 @@ impl VoterConnections {
         self.pool.close();
     }
 
-    async fn send(self, voter: NodeId, message: Bytes) -> io::Result<Bytes> {
+    async fn send(
+        self,
+        voter: NodeId,
+        message: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, RequestError> {
         let address = self.shared.voter_address(voter);
-        let address = address.ok_or_else(|| io::Error::other("its address is not known"))?;
-        let factor = u32::try_from(1 + message.len() / BYTES_PER_TIMEOUT).unwrap_or(1);
-        let timeout = self.shared.settings.timeouts.request * factor;
+        let address = address.ok_or_else(|| RequestError::failed("its address is not known"))?;
         let response = self
             .pool
             .call(voter, &address, &VoterMessageRequest(message), timeout)
             .await;
-        let response = response.map_err(io::Error::other)?;
+        let response = response.map_err(RequestError::failed)?;
         match response.error_code {
             0 => Ok(response.content),
-            _ => Err(io::Error::other(String::from_utf8_lossy(&response.content))),
+            _ => Err(RequestError::Refused(
+                String::from_utf8_lossy(&response.content).replace(char::is_control, " "),
+            )),
         }
     }
 }
 
 impl VoterTransport for VoterConnections {
-    fn send_request(&self, voter: NodeId, message: Bytes) -> ResponseFuture {
-        Box::pin(self.clone().send(voter, message))
+    fn send_request(&self, voter: NodeId, message: Bytes, timeout: Duration) -> ResponseFuture {
+        Box::pin(self.clone().send(voter, message, timeout))
+    }
+
+    fn disconnect(&self, voter: NodeId) {
+        self.pool.disconnect(voter);
     }
 }

@@ -347,6 +347,7 @@ impl CrashTest {
                 end_offset: id.end_offset,
             },
             file,
+            ..Default::default()
         };
         let last = self.entry_id(self.now.log.len() - 1);
         let saved = save_received_snapshot(&self.parts.shared, &message);

@@ -24,6 +24,7 @@ use super::metadata_loader::{ImagePublisher, MetadataLoader};
 use super::observer::Observer;
 use super::observer_log::ObserverLog;
 use super::open::{self, OpenedLog};
+use super::peers::{Peers, VoterTransport};
 use super::retention;
 use super::settings::Settings;
 use super::shared::{ElectedLeader, Leadership, Shared};
@@ -31,7 +32,6 @@ use super::snapshot;
 use super::state_files::Election;
 use super::state_machine::StateMachine;
 use super::store::LogStore;
-use super::transport::{Peers, VoterTransport};
 use super::voter_requests::{QueuedRequest, VoterRequests};
 
 /// The number of requests of other voters that may wait for the quorum thread.
@@ -109,12 +109,7 @@ async fn run_voter(
             return;
         }
     };
-    let elections = Elections::new(
-        raft.clone(),
-        shared.clone(),
-        peers.clone(),
-        election.epoch == 0,
-    );
+    let elections = Elections::new(raft.clone(), shared.clone(), peers.clone());
     let (requests, queued) = mpsc::channel(QUEUED_REQUESTS_MAX);
     let running = RunningVoter {
         raft,
@@ -142,6 +137,7 @@ async fn run_voter(
         shared,
         peers,
         elections: &elections,
+        fragments: Default::default(),
     };
     let result = tokio::select! {
         biased;
@@ -207,6 +203,7 @@ pub(super) fn build_shared_state(
         dir: opened.dir,
         kraft_version: opened.log.voter_history().shared_kraft_version(),
         log: opened.log.into(),
+        voter_state: opened.voter_state.into(),
         images,
         leadership: watch::Sender::new(Leadership {
             leader: None,

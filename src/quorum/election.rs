@@ -10,10 +10,9 @@
 //! ```
 //!
 //! A voter that is in contact with a leader refuses pre-votes, so a returning voter causes no
-//! election.
+//! election. A voter that may have lost records learns from its pre-votes when it may take part.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
@@ -27,9 +26,9 @@ use tracing::{info, warn};
 use super::driver::consensus_fault;
 use super::entry::{RaftTypes, epoch_of, log_id};
 use super::fault::Fault;
-use super::pre_vote::PreVoteTally;
+use super::peers::{Peers, RequestError};
+use super::pre_vote::{LogEnd, LostPromises, PreVoteTally};
 use super::shared::Shared;
-use super::transport::Peers;
 use super::wire::{PreVoteRequest, PreVoteResponse, VoterRequest};
 use crate::base::NodeId;
 use crate::os::{clock, random};
@@ -38,6 +37,8 @@ use crate::os::{clock, random};
 const TURN: Duration = Duration::from_millis(20);
 /// The number of heartbeats within the time after which a follower gives up its leader.
 const HEARTBEATS_PER_TIMEOUT: u32 = 4;
+/// How often a voter without a leader repeats its warning.
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The election state of this voter.
 pub(super) struct Elections {
@@ -49,8 +50,8 @@ pub(super) struct Elections {
     yields_until: Mutex<Instant>,
     /// Ends the delay between two pre-votes.
     pre_vote_due: Notify,
-    /// Whether this voter started with an empty disk and may still lack committed records.
-    is_catching_up: AtomicBool,
+    /// From then on, the requests that an earlier process of this voter has answered have timed out.
+    old_votes_void_at: Instant,
 }
 
 /// The last request of a leader.
@@ -63,20 +64,15 @@ struct LeaderContact {
 }
 
 impl Elections {
-    pub(super) fn new(
-        raft: Raft<RaftTypes>,
-        shared: Arc<Shared>,
-        peers: Peers,
-        has_empty_disk: bool,
-    ) -> Self {
+    pub(super) fn new(raft: Raft<RaftTypes>, shared: Arc<Shared>, peers: Peers) -> Self {
         Self {
+            old_votes_void_at: clock::now() + shared.settings.timeouts.request,
             raft,
             shared,
             peers,
             contact: watch::Sender::new(None),
             yields_until: clock::now().into(),
             pre_vote_due: Notify::new(),
-            is_catching_up: has_empty_disk.into(),
         }
     }
 
@@ -117,9 +113,9 @@ impl Elections {
         epoch_of(self.raft.server_metrics().borrow().vote.leader_id.term)
     }
 
-    /// Whether this voter started with an empty disk, and no leader has sent it anything since.
-    pub(super) fn awaits_first_records(&self) -> bool {
-        self.is_catching_up.load(Ordering::Relaxed) && self.contact.borrow().is_none()
+    /// Makes this voter ask the others what it may have lost.
+    pub(super) fn forget_leader(&self) {
+        self.contact.send_replace(None);
     }
 
     /// Records a request of the current leader.
@@ -133,11 +129,6 @@ impl Elections {
         }));
     }
 
-    /// Records that this voter has every record that was committed before it started.
-    pub(super) fn caught_up(&self) {
-        self.is_catching_up.store(false, Ordering::Relaxed);
-    }
-
     /// Gives the candidate that got this voter's vote the time to become leader.
     pub(super) fn vote_granted(&self) {
         *self.yields_until.lock() = clock::now() + self.shared.settings.timeouts.election / 2;
@@ -145,23 +136,53 @@ impl Elections {
 
     /// Responds to a pre-vote, which changes neither the epoch nor the vote of this voter.
     pub(super) fn respond(&self, request: &PreVoteRequest) -> PreVoteResponse {
-        let own = self.pre_vote_request();
-        let leads = self.led_epoch().map(|_| own.candidate);
-        let leader = leads.or_else(|| Some(self.live_contact()?.leader.0));
-        let log_order =
-            (request.last_epoch, request.end_offset).cmp(&(own.last_epoch, own.end_offset));
-        let granted = leader.is_none() && log_order.is_ge();
-        if granted && (log_order.is_gt() || request.candidate < own.candidate) {
+        let mut response = self.own_response();
+        let own = self.log_end();
+        let candidate = LogEnd {
+            epoch: request.last_epoch,
+            offset: request.end_offset,
+        };
+        let state = self.shared.voter_state.lock();
+        let rebuilds = request.header.rebuilds.cmp(&state.origin().rebuilds);
+        let (may_elect, is_passive) = (state.may_elect(candidate), state.is_passive());
+        drop(state);
+        let replaces_leader = rebuilds.is_gt() && !response.is_catching_up;
+        let is_eligible =
+            (response.leader < 0 || replaces_leader) && candidate >= own && rebuilds.is_ge();
+        response.granted = is_eligible && may_elect;
+        let (sender, this_node) = (NodeId(request.candidate), self.shared.settings.node_id);
+        if is_eligible && (may_elect || is_passive) && (candidate > own || sender < this_node) {
             let mut until = self.yields_until.lock();
             *until = (*until).max(clock::now() + 4 * TURN);
-        } else if log_order.is_lt() {
+        }
+        // Only a voter that was missing can complete the responses that a passive one needs.
+        let is_due = match is_passive {
+            true => self.peers.activity(sender).is_unreachable,
+            false => candidate < own,
+        };
+        if is_due {
             self.pre_vote_due.notify_waiters();
         }
+        response
+    }
+
+    /// The response of this voter to its own pre-vote.
+    fn own_response(&self) -> PreVoteResponse {
+        let settings = &self.shared.settings;
+        let leads = self.led_epoch().map(|_| settings.node_id);
+        let leader = leads.or_else(|| Some(self.live_contact()?.leader));
+        let (log_end, epoch) = (self.log_end(), self.epoch());
+        let state = self.shared.voter_state.lock();
         PreVoteResponse {
-            granted,
-            leader: leader.unwrap_or(-1),
-            end_offset: own.end_offset,
-            is_catching_up: self.is_catching_up.load(Ordering::Relaxed),
+            granted: leader.is_none() && state.may_elect(log_end),
+            leader: leader.map_or(-1, |id| id.0),
+            end_offset: log_end.offset,
+            is_catching_up: state.is_catching_up(),
+            directory: settings.directory_id.0,
+            epoch,
+            last_epoch: log_end.epoch,
+            knows_lost_promises: state.lost_promises().is_some_and(|it| it.is_proven),
+            was_formatted: settings.was_formatted,
         }
     }
 
@@ -177,7 +198,7 @@ impl Elections {
 
     /// Sends heartbeats until a majority of the voters has been silent for too long.
     async fn lead(&self, epoch: i32) -> Result<(), Fault> {
-        self.caught_up();
+        self.shared.voter_state.lock().caught_up()?;
         let timeout = self.shared.settings.timeouts.fetch;
         let (began, patience) = (clock::now(), timeout * 3 / 2);
         loop {
@@ -218,22 +239,27 @@ impl Elections {
     /// Holds pre-votes and elections until it is cancelled.
     async fn campaign(&self) -> Result<(), Fault> {
         let (this_node, timeouts) = (self.shared.settings.node_id, self.shared.settings.timeouts);
+        if self.shared.voter_state.lock().is_passive() {
+            // The first election of a new cluster should find this voter ready.
+            self.pre_vote().await;
+        }
         let earlier = self
             .shared
             .other_voters()
             .into_iter()
             .filter(|voter| *voter < this_node);
         clock::sleep(TURN / 2 + earlier.map(|_| TURN).sum::<Duration>()).await;
-        let mut warning_due = Some(clock::now() + timeouts.fetch);
+        let mut warning_due = clock::now() + timeouts.fetch;
         let mut backoff = timeouts.retry_backoff;
         loop {
+            let is_due = self.pre_vote_due.notified();
             let tally = self.pre_vote().await;
             let yields_until = *self.yields_until.lock();
             if clock::now() < yields_until {
                 clock::sleep_until(yields_until).await;
                 continue;
             }
-            if tally.is_won() {
+            if tally.is_won(&self.own_response()) {
                 info!(
                     epoch = self.epoch() + 1,
                     "this controller stands for election"
@@ -242,12 +268,14 @@ impl Elections {
                 clock::sleep(with_jitter(timeouts.election)).await;
                 continue;
             }
-            if warning_due.take_if(|due| *due <= clock::now()).is_some() {
-                warn_of_missing_leader(this_node, tally.leader());
+            if warning_due <= clock::now() {
+                warning_due = clock::now() + WARNING_INTERVAL;
+                self.warn_of_missing_leader(tally.leader());
             }
             tokio::select! {
                 biased;
-                () = self.pre_vote_due.notified() => {}
+                // The delay keeps voters from waking each other without a pause.
+                () = is_due => clock::sleep(TURN / 10).await,
                 () = clock::sleep(with_jitter(backoff)) => {}
             }
             backoff = (backoff * 2).min(timeouts.election_backoff_max);
@@ -255,35 +283,111 @@ impl Elections {
     }
 
     async fn pre_vote(&self) -> PreVoteTally {
-        let (request, others) = (self.pre_vote_request(), self.shared.other_voters());
-        let mut tally = PreVoteTally::new(others.len() + 1, self.respond(&request));
-        let request = VoterRequest::PreVote(request);
-        let requests = others
-            .into_iter()
-            .map(|voter| self.peers.request(voter, &request));
+        let (began, own) = (clock::now(), self.own_response());
+        let mut silent = self.shared.other_voters();
+        let mut tally = PreVoteTally::new(silent.len() + 1);
+        let requests = silent.iter().map(|voter| self.request_pre_vote(*voter));
         let mut responses: FuturesUnordered<_> = requests.collect();
         let collect = async {
-            while !tally.is_won()
-                && let Some(response) = responses.next().await
+            while !tally.is_won(&own)
+                && let Some((voter, response)) = responses.next().await
             {
-                tally.add(response.ok());
+                silent.retain(|id| *id != voter);
+                match response {
+                    Ok(response) => tally.add(response),
+                    Err(RequestError::Refused(_)) => tally.add_refusal(),
+                    Err(RequestError::Failed(_)) => {}
+                }
             }
         };
         // A silent voter must not delay the next attempt, which the others may approve.
         let limit = self.shared.settings.timeouts.election / 2;
         if tokio::time::timeout(limit, collect).await.is_err() {
-            (0..responses.len()).for_each(|_| tally.add(None));
+            silent
+                .into_iter()
+                .for_each(|it| self.peers.record_silence(it));
+        }
+        if own.is_catching_up
+            && let Some(promises) = tally.lost_promises(&own, began >= self.old_votes_void_at)
+        {
+            self.learn(promises, &tally);
         }
         tally
     }
 
-    fn pre_vote_request(&self) -> PreVoteRequest {
-        let log = self.shared.log.lock();
-        PreVoteRequest {
+    async fn request_pre_vote(
+        &self,
+        voter: NodeId,
+    ) -> (NodeId, Result<PreVoteResponse, RequestError>) {
+        let log_end = self.log_end();
+        let request = VoterRequest::PreVote(PreVoteRequest {
             cluster_id: self.shared.settings.cluster_id.clone(),
             candidate: self.shared.settings.node_id.0,
-            last_epoch: log.last_epoch(),
-            end_offset: log.end_offset(),
+            last_epoch: log_end.epoch,
+            end_offset: log_end.offset,
+            header: self.peers.header(voter, self.peers.recent_directory(voter)),
+        });
+        let record_directory = |response: &PreVoteResponse| {
+            self.peers.record_directory(voter, response.directory);
+            Ok(())
+        };
+        let response = self
+            .peers
+            .send(voter, request.encode(), 0, record_directory);
+        (voter, response.await)
+    }
+
+    fn learn(&self, promises: LostPromises, tally: &PreVoteTally) {
+        let is_empty = self.log_end().offset == 0;
+        let mut state = self.shared.voter_state.lock();
+        let was_passive = state.is_passive();
+        state.learn(promises);
+        if !was_passive || !is_empty || promises.log_end.offset == 0 {
+            return;
+        }
+        let dir = self.shared.dir.display();
+        warn!(
+            %dir,
+            "the metadata log is empty, but the cluster is not new; this controller copies the log from the leader"
+        );
+        if !tally.has_intact_majority() {
+            warn!(
+                "no majority of the controllers has an intact metadata log, so the cluster continues \
+                 with the newest remaining one; changes that only lost disks had are missing"
+            );
+        }
+    }
+
+    fn log_end(&self) -> LogEnd {
+        let log = self.shared.log.lock();
+        LogEnd {
+            epoch: log.last_epoch(),
+            offset: log.end_offset(),
+        }
+    }
+
+    fn warn_of_missing_leader(&self, leader_of_others: Option<i32>) {
+        let this_node = self.shared.settings.node_id;
+        let failures = self.shared.other_voters().into_iter().filter_map(|voter| {
+            let failure = self.peers.activity(voter).failure?;
+            Some(format!("; {}: {failure}", self.peers.describe(voter)))
+        });
+        let failures: String = failures.collect();
+        let is_passive = self.shared.voter_state.lock().is_passive();
+        match leader_of_others {
+            _ if is_passive => warn!(
+                "the metadata log of this controller is empty or incomplete, so it neither votes nor \
+                 founds a cluster until the other controllers have responded{failures}"
+            ),
+            Some(leader) => warn!(
+                "controller {leader} leads the quorum, but its requests do not arrive here: either it \
+                 cannot reach this node, or another process uses node.id={this_node}, or this node \
+                 has logged why it refuses them"
+            ),
+            None => warn!(
+                "the quorum has no leader: an election needs a majority of the controllers, not \
+                 counting those whose disk is empty{failures}"
+            ),
         }
     }
 }
@@ -295,19 +399,6 @@ impl LeaderContact {
             _ = self.connection.changed() => {}
             () = clock::sleep_until(self.valid_until) => {}
         }
-    }
-}
-
-fn warn_of_missing_leader(this_node: NodeId, leader_of_others: Option<i32>) {
-    match leader_of_others {
-        Some(leader) => warn!(
-            "controller {leader} leads the quorum, but its requests do not arrive here: either it \
-             cannot reach this node, or another process uses node.id={this_node}"
-        ),
-        None => warn!(
-            "the quorum has no leader: an election needs a majority of the controllers, not \
-             counting those whose disk is empty"
-        ),
     }
 }
 

@@ -33,7 +33,7 @@ use crate::protocol::records::control::ControlRecord;
 
 use super::control;
 use super::entry::{Proposal, RaftTypes, StaleFlag};
-use super::transport::Peers;
+use super::peers::Peers;
 
 /// The batch size from which on no further append is added to a batch
 /// (KafkaRaftClient.MAX_BATCH_SIZE_BYTES).

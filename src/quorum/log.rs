@@ -43,6 +43,7 @@ pub(super) struct BatchPosition {
     pub(super) base_offset: i64,
     pub(super) last_offset: i64,
     pub(super) epoch: i32,
+    pub(super) checksum: u32,
 }
 
 #[derive(Debug)]
@@ -612,6 +613,7 @@ fn position_at_end(segment: &Segment, header: &BatchHeader) -> BatchPosition {
         base_offset: header.base_offset,
         last_offset: header.last_offset(),
         epoch: header.partition_leader_epoch,
+        checksum: header.crc,
     }
 }
 

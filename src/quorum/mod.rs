@@ -9,7 +9,9 @@
 //! - `entry`, `control`: a record batch as a Raft entry; control batches written by the quorum itself
 //! - `voter_history`: the voters and the kraft.version at each point of the log
 //! - `store`, `state_machine`, `transport`: what openraft needs; `wire`: requests between voters
-//! - `connections`, `voter_requests`: to and from other voters; `received`: checks their batches
+//! - `peers`, `connections`: requests to other voters; `fragments`: large ones in parts
+//! - `voter_requests`, `rejection`: requests of other voters; `received`: checks their batches
+//! - `voter_state`: whether this voter is catching up, and what is committed; `origin`: how a log began
 //! - `election`, `pre_vote`: when a voter stands for election or resigns; `runtime`: tokio for openraft
 //! - `fetches`: serves the log to brokers; `observer`, `observer_log`: a broker fetches and stores it
 //! - `metadata_loader`: applies committed batches to the image; `journal`: appends of the controller
@@ -30,14 +32,18 @@ mod entry;
 mod fault;
 mod fetches;
 mod flusher;
+mod fragments;
 mod journal;
 mod log;
 mod metadata_loader;
 mod observer;
 mod observer_log;
 mod open;
+mod origin;
+mod peers;
 mod pre_vote;
 mod received;
+mod rejection;
 mod retention;
 mod runtime;
 mod scan;
@@ -51,6 +57,7 @@ mod store;
 mod transport;
 mod voter_history;
 mod voter_requests;
+mod voter_state;
 mod wire;
 
 #[cfg(test)]
@@ -60,6 +67,7 @@ mod quorum_test;
 #[cfg(test)]
 mod voters_test;
 
+use std::net::SocketAddr;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -83,14 +91,14 @@ pub(crate) use fault::Fault;
 pub(crate) use fetches::{FETCH_BYTES_MAX, Fetched};
 pub(crate) use journal::QuorumJournal;
 pub(crate) use metadata_loader::{ImageUpdate, ImageUpdates, PublishedImage};
+pub(crate) use peers::VoterTransport;
+pub(crate) use rejection::RejectedRequest;
 pub(crate) use retention::Retention;
 pub(crate) use settings::{Settings, Timeouts};
 pub(crate) use shared::Leadership;
 pub(crate) use snapshot::{
     SnapshotId, read_bootstrap_records, write_bootstrap_records, write_initial_voters,
 };
-pub(crate) use transport::VoterTransport;
-pub(crate) use voter_requests::RejectedRequest;
 
 /// The running quorum of this node.
 pub(crate) struct Quorum {
@@ -317,12 +325,14 @@ impl QuorumView {
     pub(crate) async fn handle_voter_request(
         &self,
         message: Bytes,
+        peer: SocketAddr,
         connection: watch::Receiver<()>,
     ) -> Result<Bytes, RejectedRequest> {
         let requests = &self.voter.as_ref().ok_or(Fault::NotVoter)?.requests;
         let (response, responded) = oneshot::channel();
         let request = QueuedRequest {
             message,
+            peer,
             connection,
             response,
         };

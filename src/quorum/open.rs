@@ -15,8 +15,9 @@ use super::settings::Settings;
 use super::snapshot::{self, SnapshotContent, SnapshotId};
 use super::state_files::{Election, LogStart, LogStartFile, QuorumState};
 use super::voter_history::VoterInfo;
+use super::voter_state::VoterState;
 
-const PARTITION_DIR: &str = "__cluster_metadata-0";
+pub(super) const PARTITION_DIR: &str = "__cluster_metadata-0";
 const PARTITION_METADATA: &str = "partition.metadata";
 /// The content of `partition.metadata`; the topic id is the same in every cluster.
 const PARTITION_METADATA_TEXT: &str = "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ";
@@ -27,6 +28,7 @@ pub(super) struct OpenedLog {
     pub(super) dir: PathBuf,
     pub(super) log: MetadataLog,
     pub(super) election: Election,
+    pub(super) voter_state: VoterState,
     pub(super) snapshot: Option<(SnapshotId, SnapshotContent)>,
 }
 
@@ -48,7 +50,8 @@ pub(super) fn open(settings: &Settings, disk: Disk) -> Result<OpenedLog, Fault> 
     };
     let saved = LogStartFile::read(disk, &dir)?;
     let mut log = MetadataLog::open(config, voters.clone(), first_offset_to_load(saved, newest))?;
-    if log.members().nodes().count() > 1 {
+    let has_other_voters = log.members().nodes().count() > 1;
+    if has_other_voters {
         // Other voters count everything in this log as durable, but data read back after a restart
         // may never have been synced. A single voter needs no sync here: its first batch is synced,
         // and with it all earlier ones.
@@ -57,11 +60,22 @@ pub(super) fn open(settings: &Settings, disk: Disk) -> Result<OpenedLog, Fault> 
     apply_log_start(&mut log, voters, saved, newest, disk, &dir)?;
     log.write_epoch_checkpoint()?;
     log.delete_stale_producer_snapshots()?;
-    let election = restored_election(&log, newest, QuorumState::read(disk, &dir)?);
+    let stored_election = QuorumState::read(disk, &dir)?;
+    let election = restored_election(&log, newest, stored_election);
+    let mut voter_state = VoterState::default();
+    if settings.is_voter && has_other_voters {
+        voter_state = VoterState::open(settings, disk, &dir, &log)?;
+        if stored_election.is_none() {
+            // As in Kafka, a voter has this file before its first vote.
+            let format = settings.quorum_state_format(log.kraft_version());
+            QuorumState { election, format }.write(disk, &dir)?;
+        }
+    }
     Ok(OpenedLog {
         dir,
         log,
         election,
+        voter_state,
         snapshot: newest.zip(content),
     })
 }

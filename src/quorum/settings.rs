@@ -10,6 +10,7 @@ use crate::metadata::record::Endpoint;
 use crate::protocol::records::control::VoterEndpoint;
 
 use super::retention::Retention;
+use super::state_files::QuorumStateFormat;
 
 /// The options of the metadata quorum.
 #[derive(Clone, Debug)]
@@ -30,6 +31,8 @@ pub(crate) struct Settings {
     pub(crate) bootstrap_servers: Vec<HostAndPort>,
     /// Whether this node is a controller. Other nodes only observe the log.
     pub(crate) is_voter: bool,
+    /// Whether an operator has formatted the directory, and not the node itself.
+    pub(crate) was_formatted: bool,
     /// Connects to the controller listeners of other nodes.
     pub(crate) connector: NodeConnector,
     /// The controller listeners of this node, written with the voter set from kraft.version 1 on.
@@ -72,6 +75,7 @@ impl Settings {
             voter_addresses: BTreeMap::new(),
             bootstrap_servers: Vec::new(),
             is_voter: true,
+            was_formatted: false,
             connector: NodeConnector::new("CONTROLLER", None),
             endpoints: Vec::new(),
             segment_bytes: 1 << 30,
@@ -95,6 +99,15 @@ impl Settings {
     pub(super) fn is_snapshot_due(&self, bytes: u64, age: Duration) -> bool {
         let is_old = !self.snapshot_interval.is_zero() && age >= self.snapshot_interval;
         bytes >= self.bytes_between_snapshots || (bytes > 0 && is_old)
+    }
+
+    /// The file format of `quorum-state` for this kraft.version.
+    pub(super) fn quorum_state_format(&self, kraft_version: i16) -> QuorumStateFormat {
+        if kraft_version == 0 {
+            QuorumStateFormat::Static(self.voters.clone())
+        } else {
+            QuorumStateFormat::Dynamic(self.directory_id)
+        }
     }
 
     pub(super) fn client_id(&self) -> String {

@@ -21,8 +21,9 @@ use super::flusher::Flusher;
 use super::log::MetadataLog;
 use super::metadata_loader::ImagePublisher;
 use super::settings::Settings;
-use super::state_files::{LogStart, QuorumState, QuorumStateFormat};
+use super::state_files::{LogStart, QuorumState};
 use super::voter_history::VoterInfo;
+use super::voter_state::VoterState;
 
 /// The shared state of the quorum. Each lock is held only for a few lines of code.
 #[derive(Debug)]
@@ -31,6 +32,8 @@ pub(super) struct Shared {
     pub(super) disk: Disk,
     pub(super) dir: PathBuf,
     pub(super) log: Mutex<MetadataLog>,
+    /// Locked after `log` where both are needed.
+    pub(super) voter_state: Mutex<VoterState>,
     /// The newest kraft.version of the log, for readers that must not wait for the log's lock.
     pub(super) kraft_version: Arc<AtomicI16>,
     pub(super) flusher: Flusher,
@@ -95,15 +98,6 @@ impl Shared {
         });
     }
 
-    /// The file format of `quorum-state` for this kraft.version.
-    pub(super) fn quorum_state_format(&self, kraft_version: i16) -> QuorumStateFormat {
-        if kraft_version == 0 {
-            QuorumStateFormat::Static(self.settings.voters.clone())
-        } else {
-            QuorumStateFormat::Dynamic(self.settings.directory_id)
-        }
-    }
-
     /// Publishes the leader. A single node without a controller listener has no address.
     pub(super) fn publish_leader(&self, next: Leadership, address: Option<HostAndPort>) {
         if self
@@ -117,6 +111,18 @@ impl Shared {
                         .map(|id| ControllerLocation { id, epoch, address }),
                 );
         }
+    }
+
+    /// The ids of all voters, in ascending order.
+    pub(super) fn voter_ids(&self) -> Vec<i32> {
+        self.log.lock().members().voter_ids().collect()
+    }
+
+    /// Publishes and stores the offset up to which the committed batches are applied.
+    pub(super) fn record_commit(&self, offset: i64) -> Result<(), Fault> {
+        self.high_watermark.send_replace(offset);
+        let log = self.log.lock();
+        self.voter_state.lock().record_commit(offset, &log)
     }
 
     /// The voters without this node.

@@ -8,6 +8,7 @@
 //! the Raft log, and the same values for a snapshot whose installation has started. The file is synced
 //! before that deletion or installation. Without the file, the log starts with index 0 at offset 0.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
@@ -64,6 +65,19 @@ impl QuorumState {
             epoch: file.leader_epoch,
             leader: node_id(file.leader_id),
             voted_for: node_id(file.voted_id),
+        }))
+    }
+
+    /// Reads the epoch and the voters of `quorum-state`; `None` unless the file has voters.
+    pub(super) fn read_voters(
+        disk: Disk,
+        dir: &Path,
+    ) -> Result<Option<(i32, BTreeSet<NodeId>)>, Fault> {
+        let file: Option<QuorumStateFile> = read_json_file(disk, dir, QUORUM_STATE)?;
+        Ok(file.and_then(|file| {
+            let voters = file.current_voters.filter(|voters| !voters.is_empty())?;
+            let ids = voters.iter().map(|voter| NodeId(voter.voter_id));
+            Some((file.leader_epoch, ids.collect()))
         }))
     }
 
@@ -163,7 +177,7 @@ struct QuorumStateFile {
     voted_id: i32,
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     applied_offset: Option<i64>,
-    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     current_voters: Option<Vec<Voter>>,
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     voted_directory_id: Option<String>,
@@ -171,7 +185,7 @@ struct QuorumStateFile {
     data_version: i16,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Voter {
     voter_id: i32,
@@ -186,7 +200,7 @@ fn node_id(id: i32) -> Option<NodeId> {
 }
 
 /// Reads a JSON file; `None` when it is missing or empty.
-fn read_json_file<T: DeserializeOwned>(
+pub(super) fn read_json_file<T: DeserializeOwned>(
     disk: Disk,
     dir: &Path,
     name: &str,

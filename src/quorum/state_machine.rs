@@ -55,7 +55,7 @@ impl StateMachine {
         self.bytes_since_snapshot += batches.iter().map(|batch| batch.len() as u64).sum::<u64>();
         self.applied = entries.last().map(|entry| entry.id).or(self.applied);
         let end = self.loader.position().id.end_offset;
-        self.shared.high_watermark.send_replace(end);
+        self.shared.record_commit(end)?;
         if let Some(leader) = batches.into_iter().rev().find_map(leader_change_in) {
             self.shared.applied_leader.send_replace(leader);
         }
@@ -147,8 +147,8 @@ impl RaftStateMachine<RaftTypes> for StateMachine {
         let loaded = content.and_then(|content| self.loader.load_snapshot(*id, &content));
         self.shared.storage_result(loaded)?;
         self.applied = meta.last_log_id;
-        self.shared.high_watermark.send_replace(id.end_offset);
-        Ok(())
+        let recorded = self.shared.record_commit(id.end_offset);
+        self.shared.storage_result(recorded)
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<RaftTypes>>, StorageError> {

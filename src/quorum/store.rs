@@ -95,7 +95,10 @@ impl LogStore {
     fn write_vote(&self, vote: &Vote<i32>) -> Result<(), Fault> {
         let log = self.shared.log.lock();
         let election = election_from_vote(vote);
-        let format = self.shared.quorum_state_format(log.kraft_version());
+        let format = self
+            .shared
+            .settings
+            .quorum_state_format(log.kraft_version());
         let state = QuorumState { election, format };
         if is_single_voter(&log, self.shared.settings.node_id) {
             // No other voter depends on the vote of a single voter. Its epoch is final once the

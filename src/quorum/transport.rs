@@ -1,10 +1,7 @@
-//! Requests to other voters: openraft's network on top of [`VoterTransport`].
+//! openraft's network: the appends, snapshots and vote requests for one other voter.
 
-use std::collections::BTreeMap;
-use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::error::{Fatal, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
@@ -13,129 +10,28 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, Snapshot, Vote};
-use parking_lot::Mutex;
 use tokio::sync::watch;
-use tracing::{info, warn};
 
 use crate::base::{NodeId, Uuid};
-use crate::os::clock;
-use crate::protocol::codec::{self, Field};
-use crate::protocol::records::control::VoterEndpoint;
+use crate::os::{clock, tasks};
+use crate::protocol::codec::Field;
+use crate::protocol::records::checksum::crc32c;
 
-use super::entry::{Entry, EntryId, Member, Members, RaftTypes};
-use super::shared::Shared;
+use super::entry::{Entry, EntryId, Member, RaftTypes};
+use super::fragments::FragmentSize;
+use super::peers::{Peers, RequestError, decode_response};
 use super::wire::{
-    AppendBatchesRequest, AppendBatchesResponse, GrantVoteRequest, GrantVoteResponse,
-    InstallSnapshotRequest, LogPosition, VoteState, VoterRequest,
+    AppendBatchesRequest, AppendBatchesResponse, FragmentRequest, FragmentResponse,
+    GrantVoteRequest, GrantVoteResponse, InstallSnapshotRequest, LogPosition, RequestHeader,
+    VoteState, VoterRequest,
 };
 
 /// The longest delay between two attempts to replicate to a voter that does not respond.
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(500);
 
-/// The encoded response of another voter.
-pub(crate) type ResponseFuture = Pin<Box<dyn Future<Output = io::Result<Bytes>> + Send>>;
-
-/// Sends requests to other voters. The receiving node passes a request to
-/// `QuorumView::handle_voter_request`, which returns the response.
-pub(crate) trait VoterTransport: Send + Sync + 'static {
-    /// Sends a request to a voter and waits for the response.
-    fn send_request(&self, voter: NodeId, message: Bytes) -> ResponseFuture;
-}
-
-/// The last responses of a voter to the requests of this node.
-#[derive(Clone, Debug, Default)]
-pub(super) struct VoterActivity {
-    pub(super) last_response: Option<Instant>,
-    /// The time of the last accepted append, in milliseconds since 1970.
-    pub(super) last_append_ms: Option<i64>,
-    /// The last time when the voter had the whole log, in milliseconds since 1970.
-    pub(super) last_caught_up_ms: Option<i64>,
-    /// The id of the voter's metadata directory, once a response has contained it.
-    directory: Option<Uuid>,
-    /// Why the last request has failed. The same reason is logged only once in a row.
-    failure: Option<String>,
-}
-
-/// Sends requests to the other voters, and creates openraft's clients for them.
-#[derive(Clone)]
-pub(super) struct Peers {
-    transport: Arc<dyn VoterTransport>,
-    shared: Arc<Shared>,
-    activities: Arc<Mutex<BTreeMap<NodeId, VoterActivity>>>,
-    returns: watch::Sender<()>,
-}
-
-impl Peers {
-    pub(super) fn new(transport: Arc<dyn VoterTransport>, shared: Arc<Shared>) -> Self {
-        Self {
-            transport,
-            shared,
-            activities: Arc::default(),
-            returns: watch::Sender::new(()),
-        }
-    }
-
-    pub(super) fn activity(&self, voter: NodeId) -> VoterActivity {
-        self.activities
-            .lock()
-            .get(&voter)
-            .cloned()
-            .unwrap_or_default()
-    }
-
-    /// The configured voters with their directory ids and addresses, as kraft.version 1 records them.
-    /// `None` until every other voter has accepted an append of this process.
-    pub(super) fn identified_voters(&self) -> Option<Members> {
-        let settings = &self.shared.settings;
-        let identify = |id: &NodeId| {
-            let directory = match *id == settings.node_id {
-                true => settings.directory_id.0,
-                false => self.activity(*id).directory?,
-            };
-            let endpoints = match settings.voter_addresses.get(id) {
-                // Several voters are known to reach each other at the configured addresses.
-                Some(address) if settings.voters.len() > 1 => vec![VoterEndpoint {
-                    name: settings.connector.listener_name().to_owned(),
-                    host: address.host.clone(),
-                    port: address.port,
-                }],
-                Some(_) | None => settings.endpoints.clone(),
-            };
-            Some((id.0, Member::new(directory, endpoints)))
-        };
-        let members: Option<BTreeMap<_, _>> = settings.voters.iter().map(identify).collect();
-        members.filter(|it| !it.is_empty()).map(Members::from)
-    }
-
-    /// Ends the delays before failed appends are sent again.
-    pub(super) fn voter_returned(&self) {
-        self.returns.send_replace(());
-    }
-
-    pub(super) async fn request<T: Field>(
-        &self,
-        voter: NodeId,
-        request: &VoterRequest,
-    ) -> Result<T, Unreachable> {
-        let response = self.transport.send_request(voter, request.encode()).await;
-        let response =
-            response.and_then(|bytes| codec::decode(&bytes, 0, true).map_err(io::Error::other));
-        self.record_result(voter, response.as_ref().err().map(ToString::to_string));
-        response.map_err(|error| Unreachable::new(&error))
-    }
-
-    fn record_result(&self, voter: NodeId, failure: Option<String>) {
-        let mut activities = self.activities.lock();
-        let activity = activities.entry(voter).or_default();
-        if failure.is_none() {
-            activity.last_response = Some(clock::now());
-        }
-        match &failure {
-            same if *same == activity.failure => {}
-            Some(reason) => warn!("requests to controller {voter} fail: {reason}"),
-            None => info!("controller {voter} responds"),
-        }
-        activity.failure = failure;
+impl From<RequestError> for Unreachable {
+    fn from(error: RequestError) -> Self {
+        Self::new(&error)
     }
 }
 
@@ -147,19 +43,30 @@ impl RaftNetworkFactory<RaftTypes> for Peers {
         VoterClient {
             returns: peers.returns.subscribe(),
             retry_delay: Duration::ZERO,
+            directory: peers.recent_directory(voter),
+            acknowledged_offset: 0,
+            accepts_fragments: None,
+            fragment_size: FragmentSize::default(),
             peers,
             voter,
         }
     }
 }
 
-/// The client for requests to one other voter.
+/// The client for requests to one other voter, for one election or one leadership.
 pub(super) struct VoterClient {
     peers: Peers,
     voter: NodeId,
     /// The delay before the next append, which grows with each failed one.
     retry_delay: Duration,
     returns: watch::Receiver<()>,
+    /// The directory in the last response. With this and `acknowledged_offset`, a voter notices that
+    /// it has started with an older disk.
+    directory: Uuid,
+    acknowledged_offset: i64,
+    /// `None` unless the last request had a response. Earlier releases accept no fragments.
+    accepts_fragments: Option<bool>,
+    fragment_size: FragmentSize,
 }
 
 impl VoterClient {
@@ -167,40 +74,190 @@ impl VoterClient {
         LogPosition::new(id, &self.peers.shared.log.lock())
     }
 
-    async fn request<T: Field>(&self, request: VoterRequest) -> Result<T, Unreachable> {
-        self.peers.request(self.voter, &request).await
+    fn cluster_id(&self) -> String {
+        self.peers.shared.settings.cluster_id.clone()
+    }
+
+    fn header(&self) -> RequestHeader {
+        self.peers.header(self.voter, self.directory)
+    }
+
+    /// An append without batches and log positions.
+    fn heartbeat(&self, vote: &Vote<i32>) -> AppendBatchesRequest {
+        AppendBatchesRequest {
+            cluster_id: self.cluster_id(),
+            vote: vote.into(),
+            header: self.header(),
+            acknowledged_offset: self.acknowledged_offset,
+            ..AppendBatchesRequest::default()
+        }
+    }
+
+    /// Checks that the voter responds before a large request is read or sent. Returns the voter's
+    /// vote if that ends this leadership.
+    async fn probe(&mut self, vote: &Vote<i32>) -> Result<Option<Vote<i32>>, RequestError> {
+        let response = self.append(self.heartbeat(vote)).await?;
+        Ok(match response.to_raft() {
+            AppendEntriesResponse::HigherVote(higher) => Some(higher),
+            AppendEntriesResponse::Success
+            | AppendEntriesResponse::PartialSuccess(_)
+            | AppendEntriesResponse::Conflict => None,
+        })
     }
 
     async fn append(
         &mut self,
         request: AppendBatchesRequest,
-    ) -> Result<AppendBatchesResponse, Unreachable> {
+    ) -> Result<AppendBatchesResponse, RequestError> {
         if !self.retry_delay.is_zero() {
             let _ = tokio::time::timeout(self.retry_delay, self.returns.changed()).await;
         }
-        let response = self.request(VoterRequest::Append(request)).await;
-        let step = self.peers.shared.settings.timeouts.retry_backoff;
-        self.retry_delay = match response {
-            Ok(_) => Duration::ZERO,
-            Err(_) => (self.retry_delay * 2 + step).min(RETRY_DELAY_MAX),
+        let (peers, voter, vote) = (self.peers.clone(), self.voter, request.vote.clone());
+        let check = |response: &AppendBatchesResponse| match response.checks_receiver {
+            true => Ok(()),
+            false => peers.check_unique(voter, response.directory),
         };
+        let response = self
+            .send(&vote, VoterRequest::Append(request), check)
+            .await?;
+        self.peers.record_directory(voter, response.directory);
+        self.directory = response.directory;
+        self.accepts_fragments = Some(response.checks_receiver);
+        Ok(response)
+    }
+
+    /// Sends a request of the leader, in fragments if it is large.
+    async fn send<T: Field>(
+        &mut self,
+        vote: &VoteState,
+        request: VoterRequest,
+        check: impl FnOnce(&T) -> Result<(), RequestError>,
+    ) -> Result<T, RequestError> {
+        let message = request.encode();
+        drop(request);
+        let size = message.len();
+        let response = if self.accepts_fragments == Some(true) && size > self.fragment_size.bytes()
+        {
+            let response = self.send_fragments(vote, message).await;
+            response.and_then(|bytes| decode_response(&bytes))
+        } else {
+            self.peers.send(self.voter, message, size, check).await
+        };
+        if response.is_ok() {
+            self.retry_delay = Duration::ZERO;
+        } else {
+            let step = self.peers.shared.settings.timeouts.retry_backoff;
+            self.retry_delay = (self.retry_delay * 2 + step).min(RETRY_DELAY_MAX);
+            self.accepts_fragments = None;
+            self.fragment_size.shrink();
+        }
         response
     }
 
-    fn record_response(&self, response: &AppendBatchesResponse, last_entry: Option<EntryId>) {
+    async fn send_fragments(
+        &mut self,
+        vote: &VoteState,
+        message: Bytes,
+    ) -> Result<Bytes, RequestError> {
+        let shared = Arc::clone(&self.peers.shared);
+        let timeouts = shared.settings.timeouts;
+        let wire_number = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
+        let (size, checksum, mut position) = (message.len(), crc32c(&message), 0);
+        while shared.leadership.borrow().epoch.0 <= vote.epoch {
+            let end = size.min(position + self.fragment_size.bytes());
+            let fragment = VoterRequest::Fragment(FragmentRequest {
+                cluster_id: self.cluster_id(),
+                vote: vote.clone(),
+                header: self.header(),
+                size: wire_number(size),
+                checksum: checksum.into(),
+                position: wire_number(position),
+                bytes: message.slice(position..end),
+            });
+            let (began, work_bytes) = (clock::now(), if end == size { size } else { 0 });
+            let sent = self
+                .peers
+                .send(self.voter, fragment.encode(), work_bytes, |_| Ok(()));
+            let response: FragmentResponse = sent.await?;
+            if !response.response.is_empty() {
+                return Ok(response.response);
+            }
+            let elapsed = clock::now().saturating_duration_since(began);
+            self.fragment_size
+                .adapt(elapsed, timeouts.request.min(timeouts.fetch));
+            position = usize::try_from(response.received)
+                .ok()
+                .filter(|next| *next != position && *next < size)
+                .ok_or_else(|| RequestError::failed("the voter does not store a fragment"))?;
+        }
+        Err(RequestError::failed("this node no longer leads"))
+    }
+
+    fn record_response(&mut self, response: &AppendBatchesResponse, last_entry: Option<EntryId>) {
         if response.to_raft() != AppendEntriesResponse::Success {
+            self.acknowledged_offset = 0;
             return;
         }
+        self.acknowledged_offset = self.log_position(last_entry).end_offset.max(0);
         let newest = self.peers.shared.log.lock().last_index_and_epoch();
-        let mut activities = self.peers.activities.lock();
-        let activity = activities.entry(self.voter).or_default();
-        if response.directory != Uuid::ZERO {
-            activity.directory = Some(response.directory);
+        let has_whole_log = last_entry.map(|id| id.index) >= newest.map(|(index, _)| index);
+        self.peers.record_append(self.voter, has_whole_log);
+    }
+
+    async fn send_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<RaftTypes>,
+    ) -> Result<AppendEntriesResponse<i32>, RequestError> {
+        let batches: Vec<_> = rpc.entries.iter().filter_map(Entry::stored_batch).collect();
+        let size: usize = batches.iter().map(|batch| batch.len()).sum();
+        if self.accepts_fragments.is_none()
+            && size > self.fragment_size.bytes()
+            && let Some(higher) = self.probe(&rpc.vote).await?
+        {
+            return Ok(AppendEntriesResponse::HigherVote(higher));
         }
-        activity.last_append_ms = Some(clock::wall_ms());
-        if last_entry.map(|id| id.index) >= newest.map(|(index, _)| index) {
-            activity.last_caught_up_ms = activity.last_append_ms;
+        let checksum_of = |id: EntryId| {
+            let log = self.peers.shared.log.lock();
+            log.position_of(id.index).map(|it| it.checksum.into())
+        };
+        let request = AppendBatchesRequest {
+            before: self.log_position(rpc.prev_log_id),
+            before_checksum: rpc.prev_log_id.and_then(checksum_of).unwrap_or(-1),
+            committed: self.log_position(rpc.leader_commit),
+            batches: batches.concat().into(),
+            ..self.heartbeat(&rpc.vote)
+        };
+        let response = self.append(request).await?;
+        let last_entry = rpc.entries.last().map(|entry| entry.id).or(rpc.prev_log_id);
+        self.record_response(&response, last_entry);
+        Ok(response.to_raft())
+    }
+
+    /// Returns the vote of the voter after it has received the snapshot.
+    async fn send_snapshot(
+        &mut self,
+        vote: Vote<i32>,
+        snapshot: Snapshot<RaftTypes>,
+    ) -> Result<Vote<i32>, RequestError> {
+        if let Some(higher) = self.probe(&vote).await? {
+            return Ok(higher);
         }
+        let disk = self.peers.shared.disk;
+        let path = self.peers.shared.dir.join(snapshot.snapshot.file_name());
+        let file = tasks::spawn_blocking(move || disk.read(&path)).await;
+        let file = file.map_err(RequestError::failed)?;
+        let mut last = self.log_position(snapshot.meta.last_log_id);
+        last.end_offset = snapshot.snapshot.end_offset;
+        let vote = VoteState::from(&vote);
+        let request = VoterRequest::Install(InstallSnapshotRequest {
+            cluster_id: self.cluster_id(),
+            vote: vote.clone(),
+            last,
+            file: file.map_err(RequestError::failed)?.into(),
+            header: self.header(),
+        });
+        let response: VoteState = self.send(&vote, request, |_| Ok(())).await?;
+        Ok(response.to_raft_vote())
     }
 }
 
@@ -216,18 +273,7 @@ impl RaftNetwork<RaftTypes> for VoterClient {
         rpc: AppendEntriesRequest<RaftTypes>,
         _option: RPCOption,
     ) -> Result<AppendEntriesResponse<i32>, RPCError<i32, Member, RaftError<i32>>> {
-        let last_entry = rpc.entries.last().map(|entry| entry.id).or(rpc.prev_log_id);
-        let batches = rpc.entries.iter().filter_map(Entry::stored_batch);
-        let message = AppendBatchesRequest {
-            cluster_id: self.peers.shared.settings.cluster_id.clone(),
-            vote: (&rpc.vote).into(),
-            before: self.log_position(rpc.prev_log_id),
-            committed: self.log_position(rpc.leader_commit),
-            batches: batches.collect::<Vec<_>>().concat().into(),
-        };
-        let response = self.append(message).await?;
-        self.record_response(&response, last_entry);
-        Ok(response.to_raft())
+        Ok(self.send_entries(rpc).await.map_err(Unreachable::from)?)
     }
 
     async fn vote(
@@ -235,12 +281,14 @@ impl RaftNetwork<RaftTypes> for VoterClient {
         rpc: VoteRequest<i32>,
         _option: RPCOption,
     ) -> Result<VoteResponse<i32>, RPCError<i32, Member, RaftError<i32>>> {
-        let message = GrantVoteRequest {
-            cluster_id: self.peers.shared.settings.cluster_id.clone(),
+        let request = VoterRequest::Vote(GrantVoteRequest {
+            cluster_id: self.cluster_id(),
             vote: (&rpc.vote).into(),
             last: self.log_position(rpc.last_log_id),
-        };
-        let response: GrantVoteResponse = self.request(VoterRequest::Vote(message)).await?;
+            header: self.header(),
+        });
+        let sent = self.peers.send(self.voter, request.encode(), 0, |_| Ok(()));
+        let response: GrantVoteResponse = sent.await.map_err(Unreachable::from)?;
         Ok(response.to_raft())
     }
 
@@ -248,21 +296,15 @@ impl RaftNetwork<RaftTypes> for VoterClient {
         &mut self,
         vote: Vote<i32>,
         snapshot: Snapshot<RaftTypes>,
-        _cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<i32>, StreamingError<RaftTypes, Fatal<i32>>> {
-        let Shared { disk, dir, .. } = &*self.peers.shared;
-        let file = disk.read(&dir.join(snapshot.snapshot.file_name()));
-        let file = file.map_err(|error| Unreachable::new(&error))?;
-        let mut last = self.log_position(snapshot.meta.last_log_id);
-        last.end_offset = snapshot.snapshot.end_offset;
-        let message = InstallSnapshotRequest {
-            cluster_id: self.peers.shared.settings.cluster_id.clone(),
-            vote: (&vote).into(),
-            last,
-            file: file.into(),
-        };
-        let vote: VoteState = self.request(VoterRequest::Install(message)).await?;
-        Ok(SnapshotResponse::new(vote.to_raft_vote()))
+        tokio::select! {
+            biased;
+            closed = cancel => Err(closed.into()),
+            vote = self.send_snapshot(vote, snapshot) => {
+                Ok(SnapshotResponse::new(vote.map_err(Unreachable::from)?))
+            }
+        }
     }
 }

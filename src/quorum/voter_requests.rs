@@ -1,63 +1,42 @@
 //! Checks and executes the requests of other voters, one after the other on the quorum's thread.
 //! openraft and the log store trust their input, so nothing reaches them unchecked.
 
+use std::cmp::Ordering;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
-use openraft::{Raft, Snapshot, StoredMembership};
+use openraft::{Raft, Snapshot, StoredMembership, Vote};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::control;
 use super::driver::consensus_fault;
 use super::election::Elections;
 use super::entry::{Entry, EntryContent, RaftTypes, log_id};
 use super::fault::{Fault, IoContext};
+use super::fragments::{Reassembled, Reassembly};
+use super::peers::Peers;
+use super::pre_vote::LogEnd;
 use super::received::check_batches;
+use super::rejection::{RejectedRequest, RejectionLog};
 use super::shared::Shared;
 use super::snapshot::{self, SnapshotId};
 use super::state_files::{LogStart, LogStartFile};
 use super::state_machine::raft_snapshot;
-use super::transport::Peers;
 use super::wire::{
-    self, AppendBatchesRequest, AppendBatchesResponse, GrantVoteRequest, GrantVoteResponse,
-    InstallSnapshotRequest, VoteState, VoterRequest,
+    self, AppendBatchesRequest, AppendBatchesResponse, FragmentRequest, FragmentResponse,
+    GrantVoteRequest, GrantVoteResponse, InstallSnapshotRequest, RequestHeader, VoteState,
+    VoterRequest,
 };
 use crate::base::NodeId;
-use crate::protocol::codec::Malformed;
-
-/// The reason why a request of another voter is rejected.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum RejectedRequest {
-    #[error("the request is malformed")]
-    Malformed(#[from] Malformed),
-    #[error("the sender has the cluster id {theirs}, but the receiver has {ours}")]
-    Cluster { theirs: String, ours: String },
-    #[error("the receiver has no other voter with node.id={0}")]
-    NotVoter(i32),
-    /// The sender's Raft index for a batch belongs to another offset in this log.
-    #[error("the logs differ: batch {index} of the sender ends at offset {theirs}")]
-    Offsets { index: i64, theirs: i64 },
-    #[error("the request is invalid: {0}")]
-    Invalid(&'static str),
-    #[error(transparent)]
-    Fault(#[from] Fault),
-}
-
-impl RejectedRequest {
-    /// The text of the response. Faults name local files, which belong in the log of this node.
-    pub(crate) fn message_for_sender(&self) -> String {
-        match matches!(self, Self::Fault(_)) {
-            true => "the receiver cannot store the request; its log has the cause".to_owned(),
-            false => self.to_string(),
-        }
-    }
-}
 
 /// A request on its way to the quorum's thread.
 pub(super) struct QueuedRequest {
     pub(super) message: Bytes,
+    pub(super) peer: SocketAddr,
     /// A channel that closes together with the connection of the request.
     pub(super) connection: watch::Receiver<()>,
     pub(super) response: oneshot::Sender<Result<Bytes, RejectedRequest>>,
@@ -68,18 +47,16 @@ pub(super) struct VoterRequests<'a> {
     pub(super) shared: &'a Arc<Shared>,
     pub(super) peers: &'a Peers,
     pub(super) elections: &'a Elections,
+    pub(super) fragments: Mutex<Reassembly>,
 }
 
 impl VoterRequests<'_> {
     pub(super) async fn serve(&self, mut queue: mpsc::Receiver<QueuedRequest>) {
-        let mut last_fault = None;
+        let mut rejections = RejectionLog::default();
         while let Some(request) = queue.recv().await {
             let response = self.execute(&request.message, request.connection).await;
-            // The sender repeats its request many times a second.
-            if let Err(RejectedRequest::Fault(fault)) = &response
-                && last_fault.replace(fault.to_string()) != last_fault
-            {
-                warn!(%fault, "the request of a controller cannot be stored");
+            if let Err(rejection) = &response {
+                rejections.log(request.peer, rejection);
             }
             // Sending fails if the connection has ended meanwhile.
             let _ = request.response.send(response);
@@ -91,12 +68,11 @@ impl VoterRequests<'_> {
         message: &[u8],
         connection: watch::Receiver<()>,
     ) -> Result<Bytes, RejectedRequest> {
-        let request = VoterRequest::decode(message)?;
-        self.check(&request)?;
-        match request {
+        match self.decode_and_check(message)? {
             VoterRequest::Append(append) => self.append(append, connection).await,
             VoterRequest::Vote(vote) => self.vote(&vote).await,
             VoterRequest::Install(install) => self.install(&install).await,
+            VoterRequest::Fragment(fragment) => self.add_fragment(&fragment, connection).await,
             VoterRequest::PreVote(pre_vote) => {
                 // The sender has no leader. If this voter leads, it contacts the sender at once.
                 self.peers.voter_returned();
@@ -110,18 +86,17 @@ impl VoterRequests<'_> {
         }
     }
 
-    fn check(&self, request: &VoterRequest) -> Result<(), RejectedRequest> {
-        let (theirs, ours) = (request.cluster_id(), &self.shared.settings.cluster_id);
-        if theirs != ours {
-            let (theirs, ours) = (theirs.to_owned(), ours.clone());
-            return Err(RejectedRequest::Cluster { theirs, ours });
-        }
-        if !self
-            .shared
-            .other_voters()
-            .contains(&NodeId(request.sender()))
-        {
-            return Err(RejectedRequest::NotVoter(request.sender()));
+    fn decode_and_check(&self, message: &[u8]) -> Result<VoterRequest, RejectedRequest> {
+        let request = VoterRequest::decode(message)?;
+        self.check_parties(&request)?;
+        let own_origin = self.shared.voter_state.lock().origin();
+        match request.header().log_origin().compare(own_origin) {
+            None => return Err(RejectedRequest::Origin),
+            // An empty voter knows no origin, and needs the responses to its pre-votes.
+            Some(Ordering::Less) if !matches!(request, VoterRequest::PreVote(_)) => {
+                return Err(RejectedRequest::Rebuilt);
+            }
+            Some(_) => {}
         }
         if !request.has_possible_numbers() {
             return Err(RejectedRequest::Invalid(
@@ -130,13 +105,72 @@ impl VoterRequests<'_> {
         }
         let log = self.shared.log.lock();
         let mut positions = request.log_positions().into_iter();
-        match positions.find(|position| !position.is_consistent_with(&log)) {
-            None => Ok(()),
-            Some(position) => Err(RejectedRequest::Offsets {
+        if let Some(position) = positions.find(|position| !position.is_consistent_with(&log)) {
+            return Err(RejectedRequest::Offsets {
                 index: position.index,
                 theirs: position.end_offset,
-            }),
+            });
         }
+        Ok(request)
+    }
+
+    /// Checks that the request is meant for this voter, and comes from another one of its quorum.
+    fn check_parties(&self, request: &VoterRequest) -> Result<(), RejectedRequest> {
+        let (theirs, ours) = (request.cluster_id(), &self.shared.settings.cluster_id);
+        if theirs != ours {
+            let (theirs, ours) = (theirs.chars().take(64).collect(), ours.clone());
+            return Err(RejectedRequest::Cluster { theirs, ours });
+        }
+        let (header, actual) = (request.header(), self.shared.settings.node_id.0);
+        let ours = self.shared.voter_ids();
+        // Earlier releases send no header.
+        if *header != RequestHeader::default() {
+            if header.receiver != actual {
+                let meant = header.receiver;
+                return Err(RejectedRequest::Receiver { meant, actual });
+            }
+            if header.voters != ours {
+                let theirs = header.voters.iter().copied().take(64).collect();
+                return Err(RejectedRequest::Voters { theirs, ours });
+            }
+        }
+        match request.sender() != actual && ours.contains(&request.sender()) {
+            true => Ok(()),
+            false => Err(RejectedRequest::NotVoter(request.sender())),
+        }
+    }
+
+    /// Returns the epoch that makes a leader obsolete although openraft does not know it: this voter
+    /// may have voted in it before it lost its disk.
+    fn check_leader(&self, vote: &VoteState) -> Result<Option<Vote<i32>>, RejectedRequest> {
+        let state = self.shared.voter_state.lock();
+        if state.is_passive() {
+            return Err(RejectedRequest::Passive);
+        }
+        let epoch = state.lost_promises().map_or(0, |promises| promises.epoch);
+        let newer = VoteState {
+            epoch,
+            ..VoteState::default()
+        };
+        Ok((vote.epoch < epoch).then(|| newer.to_raft_vote()))
+    }
+
+    /// Treats this voter like an empty one if the leader has seen it with another or a newer disk.
+    fn detect_older_disk(&self, request: &AppendBatchesRequest) -> Result<(), Fault> {
+        let is_older = request.header.excludes(self.shared.settings.directory_id.0)
+            || request.acknowledged_offset > self.shared.log.lock().end_offset();
+        let is_current = request.vote.epoch >= self.elections.epoch();
+        let mut state = self.shared.voter_state.lock();
+        if is_older && is_current && !state.is_catching_up() {
+            warn!(
+                dir = %self.shared.dir.display(),
+                "this controller has acknowledged records that are not in this metadata log: the \
+                 disk is an older one or a restored copy; it does not count until it has caught up"
+            );
+            state.start_catching_up()?;
+            self.elections.forget_leader();
+        }
+        Ok(())
     }
 
     async fn append(
@@ -144,41 +178,63 @@ impl VoterRequests<'_> {
         request: AppendBatchesRequest,
         connection: watch::Receiver<()>,
     ) -> Result<Bytes, RejectedRequest> {
-        let append = AppendEntriesRequest::<RaftTypes> {
-            vote: request.vote.to_raft_vote(),
-            prev_log_id: request.before.entry_id(),
-            entries: self.checked_entries(&request)?,
-            leader_commit: request.committed.entry_id(),
+        self.detect_older_disk(&request)?;
+        let response = match self.check_leader(&request.vote)? {
+            Some(newer) => AppendEntriesResponse::HigherVote(newer),
+            None => self.append_entries(&request).await?,
         };
-        let last = append
-            .entries
-            .last()
-            .map(|entry| entry.id)
-            .or(append.prev_log_id);
-        let has_all_committed = append.leader_commit.is_some() && last >= append.leader_commit;
-        if self.elections.awaits_first_records() && request.committed.end_offset > 0 {
-            warn!(
-                dir = %self.shared.dir.display(),
-                "the metadata log is empty, but the cluster is not new; this controller copies the log from the leader"
-            );
-        }
-        let response = self
-            .raft
-            .append_entries(append)
-            .await
-            .map_err(consensus_fault)?;
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
             self.elections
                 .leader_seen(NodeId(request.vote.leader), connection);
         }
-        if response == AppendEntriesResponse::Success && has_all_committed {
-            self.elections.caught_up();
-        }
         let response = AppendBatchesResponse {
             directory: self.shared.settings.directory_id.0,
+            checks_receiver: true,
             ..AppendBatchesResponse::new(&response, &self.shared.log.lock())
         };
         Ok(wire::encode_response(&response))
+    }
+
+    async fn append_entries(
+        &self,
+        request: &AppendBatchesRequest,
+    ) -> Result<AppendEntriesResponse<i32>, RejectedRequest> {
+        let append = AppendEntriesRequest::<RaftTypes> {
+            vote: request.vote.to_raft_vote(),
+            prev_log_id: request.before.entry_id(),
+            entries: self.checked_entries(request)?,
+            leader_commit: request.committed.entry_id(),
+        };
+        let last = append.entries.last().map(|entry| entry.id);
+        let last = last.or(append.prev_log_id);
+        // A new leader learns what its predecessors have committed only with its own first commit.
+        let has_all_committed = append.leader_commit.is_some()
+            && request.committed.epoch == request.vote.epoch
+            && last >= append.leader_commit;
+        let response = self.raft.append_entries(append).await;
+        let response = response.map_err(consensus_fault)?;
+        if response == AppendEntriesResponse::Success && last.is_some() {
+            // A transfer that the leader has given up no longer needs its memory.
+            *self.fragments.lock() = Reassembly::default();
+            self.adopt_origin(&request.header)?;
+            if has_all_committed {
+                self.shared.voter_state.lock().caught_up()?;
+            }
+        }
+        Ok(response)
+    }
+
+    /// Takes over the origin of a leader whose log this voter now shares.
+    fn adopt_origin(&self, header: &RequestHeader) -> Result<(), Fault> {
+        let mut state = self.shared.voter_state.lock();
+        let origin = header.log_origin();
+        if origin.rebuilds > state.origin().rebuilds && state.origin().is_known() {
+            warn!("the quorum was rebuilt; its metadata has replaced that of this controller");
+        }
+        match origin.is_known() {
+            true => state.set_origin(origin),
+            false => Ok(()),
+        }
     }
 
     fn checked_entries(
@@ -198,68 +254,154 @@ impl VoterRequests<'_> {
         if !rest.is_empty() {
             return Err(RejectedRequest::Invalid("the last batch is incomplete"));
         }
-        // openraft refuses the request of an earlier leader by its epoch.
-        let is_current = request.vote.epoch >= self.elections.epoch();
-        let committed = *self.shared.high_watermark.borrow();
-        let log = self.shared.log.lock();
-        let contradicts = |index, epoch, end_offset: i64| {
-            log.position_of(index)
-                .is_some_and(|own| match own.epoch == epoch {
-                    true => end_offset >= 0 && own.last_offset + 1 != end_offset,
-                    false => is_current && own.last_offset < committed,
-                })
-        };
-        let mut is_refused = first > 0 && contradicts(first - 1, before.epoch, offset);
+        if let Some(id) = before.entry_id() {
+            let theirs = LogEnd {
+                epoch: before.epoch,
+                offset,
+            };
+            let checksum = request.before_checksum.try_into().ok();
+            self.check_batch(&request.vote, id.index, theirs, checksum)?;
+        }
         let entries = (first..).zip(batches).map(|(index, batch)| {
-            let epoch = batch.header.partition_leader_epoch;
-            is_refused |= contradicts(index, epoch, batch.header.next_offset());
+            let theirs = LogEnd {
+                epoch: batch.header.partition_leader_epoch,
+                offset: batch.header.next_offset(),
+            };
+            self.check_batch(&request.vote, index, theirs, Some(batch.header.crc))?;
             let bytes = request.batches.slice_ref(batch.bytes());
-            Entry {
-                id: log_id(epoch, index),
+            Ok(Entry {
+                id: log_id(theirs.epoch, index),
                 content: EntryContent::Stored(bytes, control::membership_in(&batch)),
-            }
+            })
         });
-        let entries = entries.collect();
-        match is_refused {
-            true => Err(RejectedRequest::Invalid(
-                "it contradicts the log of the receiver",
-            )),
-            false => Ok(entries),
+        entries.collect()
+    }
+
+    /// Compares a batch of the leader with the one at the same Raft index in this log. Within one
+    /// quorum, batches of one epoch are equal, and a committed batch is never replaced.
+    fn check_batch(
+        &self,
+        leader: &VoteState,
+        index: u64,
+        theirs: LogEnd,
+        checksum: Option<u32>,
+    ) -> Result<(), RejectedRequest> {
+        let Some(own) = self.shared.log.lock().position_of(index).copied() else {
+            return Ok(());
+        };
+        let contradicts = if own.epoch == theirs.epoch {
+            (theirs.offset >= 0 && own.last_offset + 1 != theirs.offset)
+                || checksum.is_some_and(|checksum| checksum != own.checksum)
+        } else {
+            let committed = self.shared.voter_state.lock().committed_offset();
+            let committed = committed.max(*self.shared.high_watermark.borrow());
+            // openraft refuses the request of an earlier leader by its epoch.
+            leader.epoch >= self.elections.epoch() && own.last_offset < committed
+        };
+        match contradicts {
+            true => Err(RejectedRequest::Diverged),
+            false => Ok(()),
         }
     }
 
     async fn vote(&self, request: &GrantVoteRequest) -> Result<Bytes, RejectedRequest> {
-        let last = request.last.entry_id();
-        let response = self
-            .raft
-            .vote(VoteRequest::new(request.vote.to_raft_vote(), last))
-            .await;
-        let response = response.map_err(consensus_fault)?;
+        self.check_candidate(request)?;
+        let vote = VoteRequest::new(request.vote.to_raft_vote(), request.last.entry_id());
+        let response = self.raft.vote(vote).await.map_err(consensus_fault)?;
         if response.vote_granted {
             self.elections.vote_granted();
-            if last.is_none() {
-                self.elections.caught_up();
-            }
         }
         let response = GrantVoteResponse::new(&response, &self.shared.log.lock());
+        Ok(wire::encode_response(&response))
+    }
+
+    /// Holds this voter to what it may have promised before it lost its disk.
+    fn check_candidate(&self, request: &GrantVoteRequest) -> Result<(), RejectedRequest> {
+        if request.header.excludes(self.shared.settings.directory_id.0) {
+            return Err(RejectedRequest::Directory);
+        }
+        let candidate = LogEnd {
+            epoch: request.last.epoch.max(0),
+            offset: request.last.end_offset.max(0),
+        };
+        let state = self.shared.voter_state.lock();
+        if state.is_passive() {
+            return Err(RejectedRequest::Passive);
+        }
+        let promises = state.lost_promises();
+        let may_have_voted = promises.is_some_and(|it| request.vote.epoch <= it.epoch);
+        match state.may_elect(candidate) && !may_have_voted {
+            true => Ok(()),
+            false => Err(RejectedRequest::Candidate),
+        }
+    }
+
+    async fn add_fragment(
+        &self,
+        fragment: &FragmentRequest,
+        connection: watch::Receiver<()>,
+    ) -> Result<Bytes, RejectedRequest> {
+        let vote = &fragment.vote;
+        // The sender then probes this voter, and learns of the newer epoch.
+        if self.check_leader(vote)?.is_some() || vote.epoch < self.elections.epoch() {
+            return Err(RejectedRequest::Invalid(
+                "the epoch of its sender has ended",
+            ));
+        }
+        self.elections
+            .leader_seen(NodeId(vote.leader), connection.clone());
+        let mut response = FragmentResponse::default();
+        let reassembled = self.fragments.lock().add(fragment);
+        match reassembled {
+            Reassembled::Incomplete(received) => {
+                response.received = received.try_into().unwrap_or(i64::MAX);
+            }
+            Reassembled::Corrupt => {
+                return Err(RejectedRequest::Invalid("its checksum is wrong"));
+            }
+            Reassembled::Whole(message) => {
+                let request = self.decode_and_check(&message)?;
+                drop(message);
+                response.response = match request {
+                    VoterRequest::Append(append) => self.append(append, connection).await?,
+                    VoterRequest::Install(install) => self.install(&install).await?,
+                    VoterRequest::Vote(_)
+                    | VoterRequest::PreVote(_)
+                    | VoterRequest::Fragment(_) => {
+                        return Err(RejectedRequest::Invalid("it is never sent in fragments"));
+                    }
+                };
+            }
+        }
         Ok(wire::encode_response(&response))
     }
 
     async fn install(&self, request: &InstallSnapshotRequest) -> Result<Bytes, RejectedRequest> {
         // A snapshot that openraft refuses must not remain beside a log that ends before it.
         let own_vote = self.raft.with_raft_state(|state| *state.vote_ref()).await;
-        let own_vote = VoteState::from(&own_vote.map_err(consensus_fault)?);
+        let own_vote = own_vote.map_err(consensus_fault)?;
+        let own_vote = VoteState::from(&self.check_leader(&request.vote)?.unwrap_or(own_vote));
         if request.vote.epoch < own_vote.epoch {
             return Ok(wire::encode_response(&own_vote));
         }
+        let last = &request.last;
+        let end = LogEnd {
+            epoch: last.epoch,
+            offset: last.end_offset,
+        };
+        self.check_batch(&request.vote, last.index.cast_unsigned(), end, None)?;
         let snapshot = save_received_snapshot(self.shared, request)?;
+        info!(
+            end_offset = last.end_offset,
+            "loading a metadata snapshot from the leader"
+        );
         let response = self
             .raft
             .install_full_snapshot(request.vote.to_raft_vote(), snapshot)
             .await;
-        Ok(wire::encode_response(&VoteState::from(
-            &response.map_err(consensus_fault)?.vote,
-        )))
+        let response = response.map_err(consensus_fault)?;
+        self.adopt_origin(&request.header)?;
+        Ok(wire::encode_response(&VoteState::from(&response.vote)))
     }
 }
 

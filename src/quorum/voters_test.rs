@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,26 +17,43 @@ use crate::os::disk::{Disk, TempDir};
 use crate::os::random::TestRng;
 use crate::os::tasks::Tasks;
 
+use super::peers::{RequestError, ResponseFuture, VoterTransport, decode_response};
 use super::quorum_test::option_record;
-use super::transport::{ResponseFuture, VoterTransport};
-use super::wire::{AppendBatchesRequest, LogPosition, VoteState, VoterRequest};
+use super::voter_state::VoterFile;
+use super::wire::{
+    self, AppendBatchesRequest, AppendBatchesResponse, GrantVoteRequest, GrantVoteResponse,
+    LogPosition, PreVoteResponse, RequestHeader, VoteState, VoterRequest,
+};
 use super::{Quorum, Settings, control};
 
-/// Passes requests between the running voters of one process. Its channel stands for the
-/// connections of one voter.
+/// Passes requests between the running voters of one process.
 #[derive(Clone, Default)]
-struct LocalTransport(Arc<Mutex<BTreeMap<i32, Arc<Quorum>>>>, watch::Sender<()>);
+struct LocalTransport {
+    running: Arc<Mutex<BTreeMap<i32, Arc<Quorum>>>>,
+    /// The response to pre-votes of the voters that do not run, if they respond.
+    stand_in: Arc<Mutex<Option<PreVoteResponse>>>,
+    /// Stands for the connections of one voter.
+    connections: watch::Sender<()>,
+}
 
 impl VoterTransport for LocalTransport {
-    fn send_request(&self, voter: NodeId, message: Bytes) -> ResponseFuture {
-        let receiver = self.0.lock().get(&voter.0).cloned();
-        let connection = self.1.subscribe();
+    fn send_request(&self, voter: NodeId, message: Bytes, _: Duration) -> ResponseFuture {
+        let receiver = self.running.lock().get(&voter.0).cloned();
+        let stand_in = self.stand_in.lock().as_ref().map(wire::encode_response);
+        let connection = self.connections.subscribe();
         Box::pin(async move {
-            let receiver = receiver.ok_or(io::ErrorKind::ConnectionRefused)?;
-            let response = receiver.handle_voter_request(message, connection).await;
-            response.map_err(io::Error::other)
+            let Some(receiver) = receiver else {
+                return stand_in.ok_or_else(|| RequestError::failed("it does not run"));
+            };
+            let peer = ([127, 0, 0, 1], 1).into();
+            let response = receiver.handle_voter_request(message, peer, connection);
+            let refused =
+                |reason: super::RejectedRequest| RequestError::Refused(reason.to_string());
+            response.await.map_err(refused)
         })
     }
+
+    fn disconnect(&self, _: NodeId) {}
 }
 
 impl LocalTransport {
@@ -47,13 +63,16 @@ impl LocalTransport {
             dir: dir.join(id.to_string()),
             ..Settings::single_voter(NodeId(id), DirectoryId(Uuid::ONE), dir.to_owned())
         };
-        let transport: Arc<dyn VoterTransport> = Arc::new(Self(self.0.clone(), Default::default()));
+        let transport: Arc<dyn VoterTransport> = Arc::new(Self {
+            connections: watch::Sender::default(),
+            ..self.clone()
+        });
         let started = Quorum::start(settings, Disk, &Tasks::new(), Some(transport)).await;
-        self.0.lock().insert(id, Arc::new(started.unwrap()));
+        self.running.lock().insert(id, Arc::new(started.unwrap()));
     }
 
     async fn stop(&self, id: i32) {
-        let mut quorum = self.0.lock().remove(&id).unwrap();
+        let mut quorum = self.running.lock().remove(&id).unwrap();
         // Wait until no request uses this voter any more.
         while Arc::get_mut(&mut quorum).is_none() {
             clock::sleep(Duration::from_millis(1)).await;
@@ -64,7 +83,7 @@ impl LocalTransport {
     /// Waits until one voter is the leader and ready to append.
     async fn wait_for_leader(&self) -> (Arc<Quorum>, i32, LeaderEpoch) {
         for _ in 0..2000 {
-            let running: Vec<_> = self.0.lock().clone().into_iter().collect();
+            let running: Vec<_> = self.running.lock().clone().into_iter().collect();
             for (id, quorum) in running {
                 let now = *quorum.leadership().borrow();
                 if now.leader == Some(NodeId(id)) {
@@ -84,6 +103,17 @@ async fn append_option(quorum: &Quorum, epoch: LeaderEpoch, value: i32) {
     journal.committed().await.unwrap();
 }
 
+fn is_catching_up(dir: &Path, id: i32) -> bool {
+    let dir = dir.join(id.to_string()).join("__cluster_metadata-0");
+    VoterFile::read(Disk, &dir).unwrap().is_catching_up
+}
+
+async fn wait_until_caught_up(dir: &Path, id: i32) {
+    while is_catching_up(dir, id) {
+        clock::sleep(Duration::from_millis(5)).await;
+    }
+}
+
 fn read_log(dir: &Path, id: i32) -> Vec<u8> {
     let name = "__cluster_metadata-0/00000000000000000000.log";
     fs::read(dir.join(id.to_string()).join(name)).unwrap()
@@ -92,20 +122,22 @@ fn read_log(dir: &Path, id: i32) -> Vec<u8> {
 #[tokio::test]
 async fn a_leader_is_elected_again_after_one_has_resigned() {
     let (dir, voters) = (TempDir::new(), LocalTransport::default());
-    for id in 1..=2 {
+    for id in 1..=3 {
         voters.start(dir.path(), id).await;
     }
     let (quorum, leader, epoch) = voters.wait_for_leader().await;
     let mut leadership = quorum.leadership();
     drop(quorum);
-    let follower = 3 - leader;
+    let follower = leader % 3 + 1;
+    wait_until_caught_up(dir.path(), follower).await;
     voters.stop(follower).await;
+    voters.stop(follower % 3 + 1).await;
     leadership.wait_for(|now| now.epoch > epoch).await.unwrap();
     voters.start(dir.path(), follower).await;
     let (quorum, _, epoch) = voters.wait_for_leader().await;
     append_option(&quorum, epoch, 0).await;
     drop(quorum);
-    for id in 1..=2 {
+    for id in [leader, follower] {
         voters.stop(id).await;
     }
 }
@@ -123,6 +155,9 @@ async fn three_voters_have_equal_logs_after_a_leader_failure() {
     }
     assert_eq!(quorum.describe().unwrap().voters.len(), 3);
     drop(quorum);
+    for id in 1..=3 {
+        wait_until_caught_up(dir.path(), id).await;
+    }
     voters.stop(first).await;
     let (quorum, _, next) = voters.wait_for_leader().await;
     assert!(next > epoch);
@@ -130,7 +165,7 @@ async fn three_voters_have_equal_logs_after_a_leader_failure() {
     voters.start(dir.path(), first).await;
     append_option(&quorum, next, 21).await;
     let end = *quorum.high_watermark().borrow();
-    let all = voters.0.lock().clone();
+    let all = voters.running.lock().clone();
     for other in all.into_values() {
         let mut committed = other.high_watermark();
         let reached = committed.wait_for(|offset| *offset >= end);
@@ -163,17 +198,197 @@ fn first_append() -> AppendBatchesRequest {
     }
 }
 
-impl LocalTransport {
-    async fn append_to_first_voter(&self, request: AppendBatchesRequest) -> io::Result<Bytes> {
-        self.send_request(NodeId(1), VoterRequest::Append(request).encode())
-            .await
+/// The position after the batches of [`first_append`].
+fn second_batch() -> LogPosition {
+    LogPosition {
+        index: 1,
+        epoch: 1,
+        end_offset: 2,
     }
+}
+
+fn committed_append() -> AppendBatchesRequest {
+    AppendBatchesRequest {
+        committed: second_batch(),
+        ..first_append()
+    }
+}
+
+fn header() -> RequestHeader {
+    RequestHeader {
+        receiver: 1,
+        voters: vec![1, 2, 3],
+        ..Default::default()
+    }
+}
+
+impl LocalTransport {
+    /// Starts voter 1 and waits until it takes part. The others respond to pre-votes with this epoch
+    /// and a log of epoch 1 with this end.
+    async fn start_first_voter(&self, dir: &Path, epoch: i32, end_offset: i64) {
+        *self.stand_in.lock() = Some(PreVoteResponse {
+            epoch,
+            end_offset,
+            last_epoch: (end_offset > 0).into(),
+            ..Default::default()
+        });
+        self.start(dir, 1).await;
+        let shared = self.running.lock()[&1].shared.clone();
+        while shared.voter_state.lock().is_passive() {
+            clock::sleep(Duration::from_millis(1)).await;
+        }
+        *self.stand_in.lock() = None;
+    }
+
+    async fn restart_first_voter(&self, dir: &Path) {
+        self.stop(1).await;
+        self.start(dir, 1).await;
+    }
+
+    async fn send_to_first_voter(&self, message: Bytes) -> Result<Bytes, String> {
+        let response = self.send_request(NodeId(1), message, Duration::MAX).await;
+        response.map_err(|error| error.to_string())
+    }
+
+    async fn append_to_first_voter(
+        &self,
+        request: AppendBatchesRequest,
+    ) -> Result<AppendBatchesResponse, String> {
+        let response = self.send_to_first_voter(VoterRequest::Append(request).encode());
+        Ok(decode_response(&response.await?).unwrap())
+    }
+
+    async fn refusal_of(&self, request: AppendBatchesRequest) -> String {
+        self.append_to_first_voter(request).await.unwrap_err()
+    }
+
+    /// Whether voter 1 votes for voter 3.
+    async fn gets_vote(&self, epoch: i32, last: LogPosition) -> bool {
+        let request = VoterRequest::Vote(GrantVoteRequest {
+            vote: VoteState {
+                epoch,
+                leader: -1,
+                voted: 3,
+            },
+            last,
+            ..Default::default()
+        });
+        let response = self.send_to_first_voter(request.encode()).await;
+        response.is_ok_and(|it| decode_response::<GrantVoteResponse>(&it).unwrap().granted)
+    }
+
+    async fn commit_first_batches(&self) {
+        self.append_to_first_voter(committed_append())
+            .await
+            .unwrap();
+        let mut high_watermark = self.running.lock()[&1].high_watermark();
+        high_watermark.wait_for(|end| *end == 2).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_voter_executes_only_what_is_meant_for_it() {
+    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    voters.start_first_voter(dir.path(), 0, 0).await;
+    let with_header = |header| AppendBatchesRequest {
+        header,
+        ..first_append()
+    };
+    let (mut other_receiver, mut other_voters) = (header(), header());
+    other_receiver.receiver = 3;
+    let refusal = voters.refusal_of(with_header(other_receiver)).await;
+    assert!(refusal.contains("meant for controller 3"), "{refusal}");
+    other_voters.voters.pop();
+    let refusal = voters.refusal_of(with_header(other_voters)).await;
+    assert!(refusal.contains("has the voters [1, 2]"), "{refusal}");
+    assert!(read_log(dir.path(), 1).is_empty());
+    let accepted = voters.append_to_first_voter(with_header(header())).await;
+    assert_eq!(accepted.unwrap().outcome, 0);
+    voters.stop(1).await;
+}
+
+#[tokio::test]
+async fn an_empty_voter_keeps_the_promises_that_the_others_remember() {
+    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    voters.start(dir.path(), 1).await;
+    assert!(
+        voters
+            .refusal_of(first_append())
+            .await
+            .contains("may have lost")
+    );
+    assert!(!voters.gets_vote(9, second_batch()).await);
+    voters.stop(1).await;
+
+    voters.start_first_voter(dir.path(), 4, 2).await;
+    let response = voters.append_to_first_voter(first_append()).await.unwrap();
+    assert_eq!((response.outcome, response.vote.epoch), (3, 4));
+    assert!(read_log(dir.path(), 1).is_empty());
+    assert!(!voters.gets_vote(4, second_batch()).await);
+    assert!(!voters.gets_vote(5, LogPosition::default()).await);
+    assert!(voters.gets_vote(5, second_batch()).await);
+    voters.stop(1).await;
+}
+
+#[tokio::test]
+async fn a_voter_that_has_copied_a_part_of_the_log_stays_passive_after_a_restart() {
+    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    voters.start_first_voter(dir.path(), 1, 9).await;
+    let mut partial = committed_append();
+    (partial.committed.index, partial.committed.end_offset) = (8, 9);
+    voters.append_to_first_voter(partial).await.unwrap();
+    voters.restart_first_voter(dir.path()).await;
+    assert!(!voters.gets_vote(2, second_batch()).await);
+    voters.stop(1).await;
+}
+
+#[tokio::test]
+async fn a_voter_with_an_older_disk_stops_to_vote_when_the_leader_shows_that() {
+    let mut other_directory = header();
+    other_directory.receiver_directory = Uuid([7; 16]);
+    for (header, acknowledged_offset) in [(other_directory, 0), (header(), 3)] {
+        let (dir, voters) = (TempDir::new(), LocalTransport::default());
+        voters.start_first_voter(dir.path(), 0, 0).await;
+        voters.commit_first_batches().await;
+        assert!(!is_catching_up(dir.path(), 1));
+        let request = AppendBatchesRequest {
+            header,
+            acknowledged_offset,
+            ..committed_append()
+        };
+        assert!(voters.refusal_of(request).await.contains("may have lost"));
+        voters.restart_first_voter(dir.path()).await;
+        assert!(!voters.gets_vote(2, second_batch()).await);
+        voters.stop(1).await;
+    }
+}
+
+#[tokio::test]
+async fn a_restarted_voter_keeps_committed_batches_from_a_leader_with_another_history() {
+    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    voters.start_first_voter(dir.path(), 0, 0).await;
+    voters.commit_first_batches().await;
+    voters.restart_first_voter(dir.path()).await;
+    // The other batch differs in its time, or also in its epoch.
+    for epoch in [1, 5] {
+        let mut batch = control::no_op_batch(Default::default(), 77);
+        control::set_offset_and_epoch(&mut batch, 0, epoch);
+        let mut request = first_append();
+        (request.vote.epoch, request.batches) = (5, batch.into());
+        let refusal = voters.refusal_of(request).await;
+        assert!(refusal.contains("differ in committed records"), "{refusal}");
+    }
+    let mut request = first_append();
+    (request.header, request.header.origin) = (header(), 1);
+    assert!(voters.refusal_of(request).await.contains("two quorums"));
+    voters.stop(1).await;
+    assert_eq!(read_log(dir.path(), 1), first_append().batches);
 }
 
 #[tokio::test]
 async fn a_voter_refuses_batches_with_any_changed_or_missing_byte() {
     let (dir, voters) = (TempDir::new(), LocalTransport::default());
-    voters.start(dir.path(), 1).await;
+    voters.start_first_voter(dir.path(), 0, 0).await;
     let intact = first_append().batches;
     for at in 0..intact.len() {
         let mut changed = intact.to_vec();
@@ -199,18 +414,10 @@ async fn a_voter_refuses_batches_with_any_changed_or_missing_byte() {
 #[tokio::test]
 async fn a_voter_keeps_committed_batches_whatever_a_request_contains() {
     let (dir, voters) = (TempDir::new(), LocalTransport::default());
-    voters.start(dir.path(), 1).await;
-    let committed = LogPosition {
-        index: 1,
-        epoch: 1,
-        end_offset: 2,
-    };
-    let request = AppendBatchesRequest {
-        committed,
-        ..first_append()
-    };
+    voters.start_first_voter(dir.path(), 0, 0).await;
+    let request = committed_append();
     voters.append_to_first_voter(request.clone()).await.unwrap();
-    let mut high_watermark = voters.0.lock()[&1].high_watermark();
+    let mut high_watermark = voters.running.lock()[&1].high_watermark();
     high_watermark.wait_for(|end| *end == 2).await.unwrap();
     let intact = VoterRequest::Append(request).encode();
     let mut random = TestRng(19);
@@ -220,7 +427,7 @@ async fn a_voter_keeps_committed_batches_whatever_a_request_contains() {
             // The fields before the batches and the first batch header have no checksum.
             message[random.next_below(80)] = [0, 1, 2, 3, 0x7f, 0xff][random.next_below(6)];
         }
-        let _ = voters.send_request(NodeId(1), message.into()).await;
+        let _ = voters.send_to_first_voter(message.into()).await;
     }
     voters.stop(1).await;
     assert_eq!(read_log(dir.path(), 1), first_append().batches);

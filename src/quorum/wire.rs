@@ -3,6 +3,8 @@
 //! Each log id is sent together with the end offset of its batch. Two voters give the same batch
 //! the same Raft index only if their logs have matching start positions. If they differ, the end
 //! offsets differ as well, and the request is rejected before openraft can confuse two entries.
+//!
+//! Earlier releases neither send nor read the tagged fields, and know no fragments.
 
 use bytes::Bytes;
 use openraft::Vote;
@@ -13,9 +15,20 @@ use crate::protocol::codec::{self, Field, Malformed, message};
 
 use super::entry::{EntryId, epoch_of, log_id, term_of};
 use super::log::MetadataLog;
+use super::origin::LogOrigin;
 use super::store::election_from_vote;
 
 message! {
+    /// Whom the sender means, and in which quorum. An address may lead to any node, and openraft
+    /// would count the response of one voter for another.
+    pub(super) struct RequestHeader {
+        receiver: i32 = -1,
+        receiver_directory: Uuid,
+        voters: Vec<i32>,
+        rebuilds: i32,
+        origin: i64,
+    }
+
     /// A Raft vote: the leader epoch, with an accepted leader or a candidate that got the vote.
     pub(super) struct VoteState {
         epoch: i32,
@@ -31,12 +44,17 @@ message! {
     }
 
     /// A request of the leader to append batches; without batches it is a heartbeat.
+    /// `acknowledged_offset` is the end of what the receiver has acknowledged to this leader.
     pub(super) struct AppendBatchesRequest {
         cluster_id: String,
         vote: VoteState,
         before: LogPosition,
         committed: LogPosition,
         batches: Bytes,
+    } tagged {
+        0 header: RequestHeader,
+        1 before_checksum: i64 = -1,
+        2 acknowledged_offset: i64,
     }
 
     /// The question whether the receiver would vote for the sender (KIP-996).
@@ -45,14 +63,23 @@ message! {
         candidate: i32,
         last_epoch: i32,
         end_offset: i64,
+    } tagged {
+        0 header: RequestHeader,
     }
 
     /// The response to a pre-vote, with the leader that the voter is in contact with, if any.
+    /// `epoch` is the newest one that the voter has seen, and `last_epoch` that of its last batch.
     pub(super) struct PreVoteResponse {
         granted: bool,
         leader: i32 = -1,
         end_offset: i64,
         is_catching_up: bool,
+    } tagged {
+        0 directory: Uuid,
+        1 epoch: i32 = -1,
+        2 last_epoch: i32,
+        3 knows_lost_promises: bool,
+        4 was_formatted: bool,
     }
 
     /// A request of a candidate for a vote.
@@ -60,6 +87,8 @@ message! {
         cluster_id: String,
         vote: VoteState,
         last: LogPosition,
+    } tagged {
+        0 header: RequestHeader,
     }
 
     /// A request of the leader to install its snapshot, because it no longer has the batches that
@@ -69,17 +98,38 @@ message! {
         vote: VoteState,
         last: LogPosition,
         file: Bytes,
+    } tagged {
+        0 header: RequestHeader,
+    }
+
+    /// A part of an encoded request of the leader, whose whole has this size and CRC-32C.
+    pub(super) struct FragmentRequest {
+        cluster_id: String,
+        vote: VoteState,
+        header: RequestHeader,
+        size: i64,
+        checksum: i64,
+        position: i64,
+        bytes: Bytes,
+    }
+
+    /// The number of bytes that have arrived, or the response to the whole request.
+    pub(super) struct FragmentResponse {
+        received: i64,
+        response: Bytes,
     }
 
     /// The result of an append request. `outcome` is 0 for success, 1 for success up to `matched`,
     /// 2 when the preceding batch is missing, and 3 when this voter has a newer vote. `directory` is
-    /// the id of the voter's metadata directory, and zero from releases that do not send it.
+    /// the id of the voter's metadata directory, and zero from releases that do not send it. A voter
+    /// that `checks_receiver` also accepts fragments.
     pub(super) struct AppendBatchesResponse {
         outcome: i8,
         matched: LogPosition,
         vote: VoteState,
     } tagged {
         0 directory: Uuid,
+        1 checks_receiver: bool,
     }
 
     /// The response to a candidate's request for a vote.
@@ -96,6 +146,7 @@ pub(super) enum VoterRequest {
     Vote(GrantVoteRequest),
     Install(InstallSnapshotRequest),
     PreVote(PreVoteRequest),
+    Fragment(FragmentRequest),
 }
 
 impl VoterRequest {
@@ -105,6 +156,7 @@ impl VoterRequest {
             Self::Vote(message) => encode_with_type(1, message),
             Self::Install(message) => encode_with_type(2, message),
             Self::PreVote(message) => encode_with_type(3, message),
+            Self::Fragment(message) => encode_with_type(4, message),
         }
     }
 
@@ -115,6 +167,7 @@ impl VoterRequest {
             1 => codec::decode(body, 0, true).map(Self::Vote),
             2 => codec::decode(body, 0, true).map(Self::Install),
             3 => codec::decode(body, 0, true).map(Self::PreVote),
+            4 => codec::decode(body, 0, true).map(Self::Fragment),
             _ => Err(Malformed::Unknown),
         }
     }
@@ -126,6 +179,17 @@ impl VoterRequest {
             Self::Vote(message) => &message.cluster_id,
             Self::Install(message) => &message.cluster_id,
             Self::PreVote(message) => &message.cluster_id,
+            Self::Fragment(message) => &message.cluster_id,
+        }
+    }
+
+    pub(super) fn header(&self) -> &RequestHeader {
+        match self {
+            Self::Append(message) => &message.header,
+            Self::Vote(message) => &message.header,
+            Self::Install(message) => &message.header,
+            Self::PreVote(message) => &message.header,
+            Self::Fragment(message) => &message.header,
         }
     }
 
@@ -136,6 +200,7 @@ impl VoterRequest {
             Self::Vote(message) => message.vote.voted,
             Self::Install(message) => message.vote.leader,
             Self::PreVote(message) => message.candidate,
+            Self::Fragment(message) => message.vote.leader,
         }
     }
 
@@ -143,6 +208,7 @@ impl VoterRequest {
     pub(super) fn has_possible_numbers(&self) -> bool {
         let epoch = match self {
             Self::Append(message) => message.vote.epoch,
+            Self::Fragment(message) => message.vote.epoch,
             Self::Vote(message) if message.vote.leader < 0 => message.vote.epoch,
             Self::Install(message) if message.last.index >= 0 && message.last.end_offset > 0 => {
                 message.vote.epoch
@@ -163,7 +229,7 @@ impl VoterRequest {
             Self::Append(message) => vec![&message.before, &message.committed],
             Self::Vote(message) => vec![&message.last],
             Self::Install(message) => vec![&message.last],
-            Self::PreVote(_) => Vec::new(),
+            Self::PreVote(_) | Self::Fragment(_) => Vec::new(),
         }
     }
 }
@@ -179,6 +245,21 @@ pub(super) fn encode_response(response: &impl Field) -> Bytes {
     let mut out = Vec::new();
     codec::encode(response, 0, true, &mut out);
     out.into()
+}
+
+impl RequestHeader {
+    /// The origin of the sender's log.
+    pub(super) fn log_origin(&self) -> LogOrigin {
+        LogOrigin {
+            rebuilds: self.rebuilds,
+            id: self.origin,
+        }
+    }
+
+    /// Whether the sender has just seen another directory of the receiver.
+    pub(super) fn excludes(&self, directory: Uuid) -> bool {
+        ![Uuid::ZERO, directory].contains(&self.receiver_directory)
+    }
 }
 
 impl From<&Vote<i32>> for VoteState {

@@ -49,6 +49,7 @@ pub(super) fn quorum_settings(
             .map(|(host, port)| address(host, port))
             .collect(),
         is_voter: config.roles.controller,
+        was_formatted,
         connector: connector(options, controller_listener(config)),
         segment_bytes: u64::try_from(config.metadata_log_segment_bytes).unwrap_or(1 << 30),
         bytes_between_snapshots: u64::try_from(
