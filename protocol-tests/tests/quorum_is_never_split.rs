@@ -3,12 +3,15 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
 
 use kafka_protocol::messages::MetadataRequest;
 use protocol_tests::BrokerKind::Barnabas;
+use protocol_tests::broker::binary;
 use protocol_tests::cluster::{Cluster, Discovery, QUICK_FAILOVER, Roles, create_request_on};
-use protocol_tests::log_dirs::{paths_in, with_suffix};
+use protocol_tests::log_dirs::{files_below, paths_in, utf8, with_suffix};
+use protocol_tests::process::{Output, run};
 use protocol_tests::tools::{kcat, kcat_with_input};
 use protocol_tests::topics::set_option;
 use protocol_tests::wire::Connection;
@@ -19,6 +22,7 @@ const CONTROLLER: (BrokerKind, Roles) = (Barnabas, Roles::Controller);
 const BROKER: (BrokerKind, Roles) = (Barnabas, Roles::Broker);
 const BOTH: (BrokerKind, Roles) = (Barnabas, Roles::Both);
 
+const FIRST_SEGMENT: &str = "00000000000000000000.log";
 /// The warning of a voter that waits for the others.
 const PASSIVE: &str = "neither votes nor founds a cluster";
 
@@ -188,6 +192,145 @@ fn a_snapshot_that_takes_longer_than_all_timeouts_restores_the_quorum() {
     cluster.create_topic("after", 1, 1, &[]);
 }
 
+#[test]
+fn a_quorum_without_a_majority_is_rebuilt_from_the_copy_of_a_broker() {
+    let nodes = [CONTROLLER, CONTROLLER, CONTROLLER, BROKER, BROKER];
+    let mut cluster = Cluster::start(&nodes, QUICK_FAILOVER);
+    cluster.create_topic_on("t", &[&[4, 5]], &[]);
+    write(cluster.node(4), "t", b"before\n");
+    cluster.stop(1);
+    cluster.create_topic_on("later", &[&[4, 5]], &[]);
+    write(cluster.node(4), "later", b"kept\n");
+    (2..=5).for_each(|id| cluster.kill(id));
+    (2..=3).for_each(|id| remove_disk(&cluster, id));
+
+    let [stale, broker] = [1, 4].map(|id| cluster.node(id).log_dir());
+    let [stale, broker] = [utf8(&stale), utf8(&broker)];
+    let shown = quorum(&["describe", stale, broker]).expect_success().text();
+    let loses_topic = format!("Continuing with {stale} loses\n  of {broker}:\n    topics later\n");
+    let loses_nothing = format!("Continuing with {broker} loses\n  of {stale}: nothing\n");
+    assert!(
+        shown.contains(&loses_topic) && shown.contains(&loses_nothing),
+        "{shown}"
+    );
+
+    (1..=5).for_each(|id| set_voters(&mut cluster, id, &[1]));
+    let before = contents(cluster.node(1));
+    let shown = rebuild(cluster.node(1), &["--from", broker])
+        .expect_success()
+        .text();
+    assert!(
+        shown.contains(&loses_nothing) && shown.contains("--execute"),
+        "{shown}"
+    );
+    assert_eq!(contents(cluster.node(1)), before);
+    rebuild(cluster.node(1), &["--from", broker, "--execute"]).expect_success();
+    cluster.start_nodes(&[1, 4, 5]);
+    cluster.wait_until_in_sync("t");
+    write(cluster.node(4), "t", b"after\n");
+    assert_eq!(read(cluster.node(5), "t"), b"before\nafter\n");
+    assert_eq!(read(cluster.node(5), "later"), b"kept\n");
+
+    let refused = rebuild(cluster.node(1), &["--execute"]);
+    assert!(
+        refused.all_text().contains("lock"),
+        "{}",
+        refused.all_text()
+    );
+}
+
+#[test]
+fn clusters_with_the_same_id_stay_apart_until_an_operator_chooses_one() {
+    let mut cluster = Cluster::prepare(&[BOTH; 3], QUICK_FAILOVER);
+    for id in 1..=3 {
+        set_voters(&mut cluster, id, &[id]);
+        // Each start begins an epoch, so that the logs also differ in their epochs.
+        for _ in 1..id {
+            cluster.restart(id);
+            cluster.stop(id);
+        }
+        cluster.restart(id);
+        cluster.create_topic(&format!("t{id}"), 1, 1, &[]);
+        write(cluster.node(id), &format!("t{id}"), b"kept\n");
+        cluster.stop(id);
+        set_voters(&mut cluster, id, &[1, 2, 3]);
+    }
+    let logs = [1, 2, 3].map(|id| first_segment(&cluster, id));
+    cluster.launch(&[1, 2, 3]);
+    for id in 1..=3 {
+        wait_for_log(cluster.node(id), "`barnabas quorum describe` compares");
+    }
+    (1..=3).for_each(|id| cluster.kill(id));
+    assert_eq!([1, 2, 3].map(|id| first_segment(&cluster, id)), logs);
+
+    let [second, third] = [2, 3].map(|id| cluster.node(id).log_dir());
+    let arguments = ["--execute", utf8(&second), utf8(&third)];
+    let shown = rebuild(cluster.node(1), &arguments).expect_success().text();
+    assert!(
+        shown.contains("    topics t2\n") && shown.contains("    topics t3\n"),
+        "{shown}"
+    );
+    cluster.start_all();
+    wait_for_log(cluster.node(3), "the quorum was rebuilt");
+    cluster.create_topic("new", 1, 3, &[]);
+    for id in 1..=3 {
+        assert_eq!(topics(&cluster, id), ["new", "t1"]);
+    }
+    assert_eq!(read(cluster.node(2), "t1"), b"kept\n");
+    let stray = with_suffix(paths_in(&cluster.node(2).log_dir()), "-stray");
+    assert_eq!(stray.len(), 1);
+    // The other two are a quorum with the rebuilt log, also after a restart.
+    (1..=3).for_each(|id| cluster.stop(id));
+    cluster.start_nodes(&[2, 3]);
+    cluster.create_topic_on("last", &[&[2, 3]], &[]);
+}
+
+#[test]
+fn a_damaged_metadata_log_is_rebuilt_from_its_intact_part() {
+    let mut cluster = Cluster::start(&[BOTH], &[]);
+    cluster.create_topic("t", 1, 1, &[]);
+    write(cluster.node(1), "t", b"kept\n");
+    let intact = first_segment(&cluster, 1).len();
+    cluster.create_topic("u", 1, 1, &[]);
+    cluster.create_topic("v", 1, 1, &[]);
+    cluster.stop(1);
+    let mut damaged = first_segment(&cluster, 1);
+    damaged[intact + 30] ^= 1;
+    fs::write(metadata_log(&cluster, 1).join(FIRST_SEGMENT), &damaged).unwrap();
+    let shown = rebuild(cluster.node(1), &["--execute"])
+        .expect_success()
+        .text();
+    assert!(
+        shown.contains(&format!("no valid batch at byte {intact}")),
+        "{shown}"
+    );
+    let files = files_below(&metadata_log(&cluster, 1));
+    assert!(files.iter().any(|file| fs::read(file).unwrap() == damaged));
+    cluster.start_all();
+    assert_eq!(topics(&cluster, 1), ["t"]);
+    assert_eq!(read(cluster.node(1), "t"), b"kept\n");
+}
+
+fn quorum(arguments: &[&str]) -> Output {
+    let mut command = Command::new(binary());
+    run(
+        "barnabas quorum",
+        command.arg("quorum").args(arguments),
+        b"",
+        LIMIT,
+    )
+}
+
+fn rebuild(node: &Broker, arguments: &[&str]) -> Output {
+    let file = node.write_properties();
+    quorum(&[&["rebuild", "--config", utf8(&file)], arguments].concat())
+}
+
+fn contents(node: &Broker) -> Vec<(Vec<u8>, PathBuf)> {
+    let files = files_below(&node.log_dir()).into_iter();
+    files.map(|file| (fs::read(&file).unwrap(), file)).collect()
+}
+
 fn start_with_links(nodes: &[(BrokerKind, Roles)], options: &[(&str, &str)]) -> Cluster {
     let mut cluster = Cluster::prepare(nodes, options);
     cluster.use_links();
@@ -224,7 +367,7 @@ fn metadata_log(cluster: &Cluster, id: i32) -> PathBuf {
 }
 
 fn first_segment(cluster: &Cluster, id: i32) -> Vec<u8> {
-    fs::read(metadata_log(cluster, id).join("00000000000000000000.log")).unwrap_or_default()
+    fs::read(metadata_log(cluster, id).join(FIRST_SEGMENT)).unwrap_or_default()
 }
 
 fn bytes_read(pid: i32) -> u32 {

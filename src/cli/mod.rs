@@ -2,6 +2,7 @@
 
 mod health;
 mod logging;
+mod quorum;
 mod settings;
 mod setup;
 mod storage;
@@ -41,6 +42,9 @@ enum Command {
     Setup(setup::SetupArgs),
     /// Check whether the node on this machine accepts records; the exit code is 1 if it does not.
     Health(health::HealthArgs),
+    /// Compare copies of the metadata, and rebuild a quorum that has lost its majority or was divided.
+    #[command(subcommand)]
+    Quorum(quorum::QuorumCommand),
     /// Print the reference of all options as Markdown.
     Options,
     /// One of Kafka's tools, by the name of its script without `kafka-`.
@@ -74,6 +78,7 @@ pub(crate) fn run() -> ExitCode {
     let start = match cli.command {
         Some(Command::Setup(args)) => return set_up(&args),
         Some(Command::Health(args)) => return check_health(&args),
+        Some(Command::Quorum(command)) => return repair_quorum(command),
         Some(Command::Options) => return print_options(),
         Some(Command::Tool(words)) => return run_tool(&words),
         Some(Command::Start(start)) => start,
@@ -140,6 +145,14 @@ fn set_up(args: &setup::SetupArgs) -> ExitCode {
     match setup::write_configuration(args) {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => print_failure(&format!("error while preparing configs: {why}")),
+    }
+}
+
+fn repair_quorum(command: quorum::QuorumCommand) -> ExitCode {
+    logging::initialize_for_tools();
+    match quorum::run(command) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(why) => print_failure(&why),
     }
 }
 

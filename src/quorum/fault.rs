@@ -52,7 +52,9 @@ pub(crate) enum Fault {
     OtherCluster { address: HostAndPort, ours: String },
     #[error(
         "the metadata log of the controllers differs from that of this node at offset {offset}, \
-         although it was committed up to {applied}: the controllers have lost records"
+         although it was committed up to {applied}: the controllers have lost records. \
+         `barnabas quorum rebuild --from` continues with the copy of this node; to give that copy \
+         up, move __cluster_metadata-0 out of the data directory"
     )]
     Diverged { offset: i64, applied: i64 },
     #[error(

@@ -236,6 +236,10 @@ impl MetadataLoader {
         self.position
     }
 
+    pub(super) fn into_image(self) -> MetadataImage {
+        self.image
+    }
+
     /// Returns the image for a snapshot, or `None` during a metadata transaction, which a snapshot
     /// cannot contain.
     pub(super) fn image_for_snapshot(&self) -> Option<MetadataImage> {

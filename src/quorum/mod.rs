@@ -15,6 +15,7 @@
 //! - `election`, `pre_vote`: when a voter stands for election or resigns; `runtime`: tokio for openraft
 //! - `fetches`: serves the log to brokers; `observer`, `observer_log`: a broker fetches and stores it
 //! - `metadata_loader`: applies committed batches to the image; `journal`: appends of the controller
+//! - `copy`, `rebuild`: read the log of a stopped node, and replace it by a chosen copy
 //! - `shared`, `fault`: state shared by these modules, and the errors that stop the quorum
 //!
 //! ```text
@@ -26,6 +27,7 @@
 
 mod connections;
 mod control;
+mod copy;
 mod driver;
 mod election;
 mod entry;
@@ -42,6 +44,7 @@ mod open;
 mod origin;
 mod peers;
 mod pre_vote;
+mod rebuild;
 mod received;
 mod rejection;
 mod retention;
@@ -87,11 +90,13 @@ use fault::IoContext;
 use shared::Shared;
 use voter_requests::QueuedRequest;
 
+pub(crate) use copy::MetadataCopy;
 pub(crate) use fault::Fault;
 pub(crate) use fetches::{FETCH_BYTES_MAX, Fetched};
 pub(crate) use journal::QuorumJournal;
 pub(crate) use metadata_loader::{ImageUpdate, ImageUpdates, PublishedImage};
 pub(crate) use peers::VoterTransport;
+pub(crate) use rebuild::Rebuild;
 pub(crate) use rejection::RejectedRequest;
 pub(crate) use retention::Retention;
 pub(crate) use settings::{Settings, Timeouts};
