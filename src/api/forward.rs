@@ -6,7 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use kafka_protocol::messages::{DefaultPrincipalData, EnvelopeRequest};
+use kafka_protocol::messages::{
+    CreatePartitionsRequest, CreateTopicsRequest, DefaultPrincipalData, DeleteTopicsRequest,
+    EnvelopeRequest,
+};
 use kafka_protocol::protocol::{Encodable, Request};
 use tracing::warn;
 
@@ -14,6 +17,7 @@ use super::context::{RequestContext, wait_until_applied};
 use super::serve::Reply;
 use super::text::to_str_bytes;
 use crate::client::encoding::{decode_response, encode_request};
+use crate::os::clock;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::tags;
 use crate::security::principal::Principal;
@@ -21,12 +25,50 @@ use crate::security::principal::Principal;
 /// How long a request waits for an active controller, as in Kafka.
 const FORWARDING_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The usual `request.timeout.ms`. A client waits this long whatever limit its request names.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// The handler of requests to which a broker adds nothing.
 pub(super) async fn forward<R: Request>(
     ctx: RequestContext,
     request: Arc<R>,
 ) -> Result<Reply<R::Response>, Refusal> {
     Ok(ctx.forward(&*request, ctx.version).await?.into())
+}
+
+/// A request with a time limit of its own.
+pub(super) trait TimedRequest: Request {
+    fn timeout_ms(&self) -> i32;
+}
+
+macro_rules! timed_requests {
+    ($($request:ty),*) => {$(
+        impl TimedRequest for $request {
+            fn timeout_ms(&self) -> i32 {
+                self.timeout_ms
+            }
+        }
+    )*};
+}
+
+timed_requests!(
+    CreateTopicsRequest,
+    DeleteTopicsRequest,
+    CreatePartitionsRequest
+);
+
+/// The same for changes of topics. Kafka ignores their time limit while it has no controller, and
+/// executes them long after the client has reported a timeout.
+pub(super) async fn forward_timed<R: TimedRequest>(
+    ctx: RequestContext,
+    request: Arc<R>,
+) -> Result<Reply<R::Response>, Refusal> {
+    let own = Duration::from_millis(request.timeout_ms().try_into().unwrap_or(0));
+    tokio::select! {
+        biased;
+        reply = forward(ctx, request) => reply,
+        () = clock::sleep(own.max(CLIENT_TIMEOUT)) => Err(ErrorCode::RequestTimedOut.into()),
+    }
 }
 
 impl RequestContext {

@@ -231,8 +231,8 @@ apis! {
     ListGroupsRequest                   16 [0..=5]                 Broker; groups::list;
     SaslHandshakeRequest                17 [0..=1]                 Both; sasl::handshake;
     ApiVersionsRequest                  18 [0..=4]                 Both; versions::api_versions;
-    CreateTopicsRequest                 19 [2..=7]                 Forwarded; topics::create;
-    DeleteTopicsRequest                 20 [1..=6]                 Forwarded; topics::delete;
+    CreateTopicsRequest                 19 [2..=7]                 Forwarded; forward::forward_timed::<CreateTopicsRequest>, topics::create;
+    DeleteTopicsRequest                 20 [1..=6]                 Forwarded; forward::forward_timed::<DeleteTopicsRequest>, topics::delete;
     DeleteRecordsRequest                21 [0..=2]                 Broker; records::delete;
     InitProducerIdRequest               22 [0..=5]                 Broker; producers::init_producer_id;
     OffsetForLeaderEpochRequest         23 [2..=4]                 Broker; list_offsets::offset_for_leader_epoch;
@@ -249,7 +249,7 @@ apis! {
     AlterReplicaLogDirsRequest          34 [1..=2]                 Broker; log_dirs::alter;
     DescribeLogDirsRequest              35 [1..=4]                 Broker; log_dirs::describe;
     SaslAuthenticateRequest             36 [0..=2]                 Both; sasl::authenticate;
-    CreatePartitionsRequest             37 [0..=3]                 Forwarded; topics::create_partitions;
+    CreatePartitionsRequest             37 [0..=3]                 Forwarded; forward::forward_timed::<CreatePartitionsRequest>, topics::create_partitions;
     DeleteGroupsRequest                 42 [0..=2]                 Broker; groups::delete;
     ElectLeadersRequest                 43 [0..=2]                 Forwarded; elections::elect;
     IncrementalAlterConfigsRequest      44 [0..=1]                 Forwarded; config_changes::forward_incremental_alter, config_changes::incremental_alter;
