@@ -42,47 +42,67 @@ pub fn create(directory: &Path) {
     }
 }
 
-/// Writes `name.pem` with a key and a certificate that is valid for `days`.
 fn sign(directory: &Path, name: &str, issuer: Option<&str>, extensions: &str, days: i32) {
-    let openssl = |arguments: &[&str]| {
-        let mut command = Command::new("openssl");
-        command.args(arguments).current_dir(directory);
-        run("openssl", &mut command, b"", LIMIT).expect_success();
+    let certificate = NewCertificate {
+        name,
+        common_name: name,
+        issuer,
+        extensions,
+        days,
     };
-    let file = |ending: &str| format!("{name}.{ending}");
-    let (key, request, certificate) = (file("key"), file("csr"), file("crt"));
-    let subject = format!("/O=Protocol tests/CN={name}");
-    let curve = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"];
-    let output = [
-        "-nodes", "-keyout", &key, "-out", &request, "-subj", &subject,
-    ];
-    openssl(&[&["req", "-new"], &curve[..], &output].concat());
-    fs::write(directory.join("extensions"), extensions).expect("the directory can be written to");
-    let days = days.to_string();
-    let options = [
-        "-extfile",
-        "extensions",
-        "-days",
-        &days,
-        "-out",
-        &certificate,
-    ];
-    let signer = match issuer {
-        Some(issuer) => [
-            "-CA",
-            &format!("{issuer}.crt"),
-            "-CAkey",
-            &format!("{issuer}.key"),
-        ]
-        .map(str::to_owned)
-        .to_vec(),
-        None => vec!["-signkey".to_owned(), key.clone()],
-    };
-    let signer: Vec<&str> = signer.iter().map(String::as_str).collect();
-    let request = ["x509", "-req", "-in", &request, "-set_serial", "1"];
-    openssl(&[&request[..], &signer, &options].concat());
-    let read = |file: &str| fs::read_to_string(directory.join(file)).expect("openssl wrote it");
-    let both = read(&key) + &read(&certificate);
-    fs::write(directory.join(format!("{name}.pem")), both)
-        .expect("the directory can be written to");
+    certificate.write(directory);
+}
+
+/// A certificate that openssl creates.
+#[derive(Clone, Copy, Debug)]
+pub struct NewCertificate<'a> {
+    /// The name of its files.
+    pub name: &'a str,
+    pub common_name: &'a str,
+    /// The name of the files of its signer; `None` if it is self-signed.
+    pub issuer: Option<&'a str>,
+    /// Lines in the syntax of openssl; none for a certificate of version 1.
+    pub extensions: &'a str,
+    pub days: i32,
+}
+
+impl NewCertificate<'_> {
+    /// Writes `name.crt`, `name.key` unless it exists, and both in `name.pem`.
+    pub fn write(&self, directory: &Path) {
+        let name = self.name;
+        let openssl = |words: &str, last: &[&str]| {
+            let mut command = Command::new("openssl");
+            command.args(words.split_whitespace()).args(last);
+            run("openssl", command.current_dir(directory), b"", LIMIT).expect_success();
+        };
+        let key = match directory.join(format!("{name}.key")).exists() {
+            true => "-key",
+            false => "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout",
+        };
+        let subject = format!("/O=Protocol tests/CN={}", self.common_name);
+        let request = format!("req -new {key} {name}.key -out {name}.csr -subj");
+        openssl(&request, &[&subject]);
+
+        let write = |file: &str, text: &str| {
+            fs::write(directory.join(file), text).expect("the directory can be written to");
+        };
+        write("extensions", self.extensions);
+        let extensions: &[&str] = match self.extensions {
+            "" => &[],
+            _ => &["-extfile", "extensions"],
+        };
+        let signer = match self.issuer {
+            Some(issuer) => format!("-CA {issuer}.crt -CAkey {issuer}.key"),
+            None => format!("-signkey {name}.key"),
+        };
+        let days = self.days;
+        let signing =
+            format!("x509 -req -in {name}.csr -set_serial 1 {signer} -days {days} -out {name}.crt");
+        openssl(&signing, extensions);
+        let read = |ending: &str| {
+            let file = directory.join(format!("{name}.{ending}"));
+            fs::read_to_string(file).expect("openssl wrote it")
+        };
+        write(&format!("{name}.pem"), &(read("key") + &read("crt")));
+    }
 }

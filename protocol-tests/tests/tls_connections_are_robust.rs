@@ -1,6 +1,9 @@
 //! The TLS protocol of a listener, as openssl sees it, and connections that fail: each costs only
 //! itself and leaves one line in the log that names the cause.
 
+#[path = "tls/trust.rs"]
+mod trust;
+
 use std::fs;
 use std::io::Write;
 use std::net::TcpStream;

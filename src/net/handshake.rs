@@ -122,6 +122,9 @@ fn describe_certificate(error: &CertificateError) -> String {
             "is not valid yet"
         }
         CertificateError::Revoked => "is revoked",
+        CertificateError::Other(cause) => {
+            return format!("the certificate of the client is not accepted: {cause}");
+        }
         _ => return format!("the certificate of the client is not accepted: {error}"),
     };
     format!("the certificate of the client {cause}")

@@ -23,7 +23,8 @@ pub(super) struct Certificate<'a> {
     /// The content of the AlgorithmIdentifier of the signature.
     pub(super) signature_algorithm: &'a [u8],
     pub(super) signature: &'a [u8],
-    extensions: Option<Value<'a>>,
+    /// The sequence of all extensions.
+    pub(super) extensions: Option<Value<'a>>,
 }
 
 impl<'a> Certificate<'a> {

@@ -10,6 +10,7 @@
 //! - [`mapping`]: the rules that turn such a name into a principal
 //! - [`identity`]: which certificates may replace others while the node runs
 //! - [`verify`]: decides whether the certificate of a client or server is trusted
+//! - [`usage`]: what the extensions of a certificate allow its owner to do
 //! - [`error`]: why options, files or certificates cannot be used
 
 mod asn1;
@@ -26,6 +27,7 @@ mod pem;
 mod pkcs12;
 mod settings;
 pub(crate) mod store;
+mod usage;
 mod verify;
 
 use std::sync::Arc;

@@ -44,7 +44,7 @@ pub(super) fn server_config(
             let trust = Trust::new(trusted_certificates(options)?, &provider);
             let is_required = options.client_auth == ClientAuth::Required;
             let verifier = ClientVerifier::new(trust, is_required, &provider);
-            builder.with_client_cert_verifier(Arc::new(verifier.map_err(|_| TlsError::NoTrust)?))
+            builder.with_client_cert_verifier(Arc::new(verifier.ok_or(TlsError::NoTrust)?))
         }
     };
     let mut config = builder.with_cert_resolver(Arc::new(KeyChoice(keys)));

@@ -7,9 +7,11 @@
 //!   `openssl req -x509` may.
 //! - It ignores the common name of a server whose certificate has no alternative name for a host.
 //!
-//! webpki decides first. Only a certificate that it refuses, and that a trusted certificate signed
-//! directly or equals, is checked here.
+//! It is also more lenient: it lets every trusted certificate sign others, and ignores the limits in
+//! [`usage`]. So webpki builds paths only from the certificates that may sign that of the peer. Any
+//! other certificate in the trust store identifies its owner and nobody else.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -29,14 +31,41 @@ use rustls::{
 
 use super::asn1::Reader;
 use super::certificate::{AlternativeName, Certificate};
+use super::usage;
 
-/// The certificates that are trusted to sign others.
+/// The certificates of a trust store.
 #[derive(Debug)]
 pub(super) struct Trust {
-    /// The form of webpki, without certificates that it cannot read.
+    /// The authorities in the form of webpki, without certificates that it cannot read.
     roots: Arc<RootCertStore>,
     certificates: Vec<CertificateDer<'static>>,
     algorithms: WebPkiSupportedAlgorithms,
+}
+
+/// The certificates that a peer has sent.
+#[derive(Clone, Copy)]
+struct Chain<'a> {
+    peer: &'a CertificateDer<'a>,
+    intermediates: &'a [CertificateDer<'a>],
+}
+
+/// The common name of a peer, where name constraints apply to it.
+#[derive(Clone, Copy)]
+struct ConstrainedName<'a> {
+    by_intermediates: Option<&'a str>,
+    by_trusted: Option<&'a str>,
+}
+
+impl<'a> ConstrainedName<'a> {
+    /// All constraints apply to a name that is compared with a host. Otherwise Java's rule holds:
+    /// those of intermediates apply to a name with the syntax of a host.
+    fn of(peer: &Certificate<'a>, is_compared_with_host: bool) -> Self {
+        let name = usage::common_name_as_host(peer);
+        Self {
+            by_intermediates: name.filter(|it| is_compared_with_host || usage::is_host_name(it)),
+            by_trusted: name.filter(|_| is_compared_with_host),
+        }
+    }
 }
 
 impl Trust {
@@ -44,60 +73,98 @@ impl Trust {
         certificates: Vec<CertificateDer<'static>>,
         provider: &CryptoProvider,
     ) -> Self {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(certificates.iter().cloned());
         Self {
-            roots: Arc::new(roots),
+            roots: Arc::new(root_store(signers(&certificates, None))),
             certificates,
             algorithms: provider.signature_verification_algorithms,
         }
     }
 
-    /// Accepts a valid certificate that is trusted itself, or that has no extensions and is signed
-    /// by a trusted one. `refused` is the reason for which webpki refuses it.
-    fn check_directly(
-        &self,
-        certificate: &CertificateDer<'_>,
+    /// Checks the chain of a peer, and returns the certificate whose names the peer may use.
+    /// `find_path` asks webpki, with the authorities and intermediates that may sign.
+    fn verify<'a>(
+        &'a self,
+        chain: Chain<'a>,
         now: UnixTime,
-        refused: Error,
-    ) -> Result<(), Error> {
-        let Ok(parsed) = Certificate::parse(certificate) else {
-            return Err(refused);
-        };
-        let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-        if now < parsed.valid_seconds.0 {
-            return Err(CertificateError::NotValidYet.into());
+        is_compared_with_host: bool,
+        find_path: impl FnOnce(&RootCertStore, &[CertificateDer<'a>]) -> Result<(), Error>,
+    ) -> Result<Certificate<'a>, Error> {
+        let peer = Certificate::parse(chain.peer).map_err(|_| bad_encoding())?;
+        check_validity(&peer, now)?;
+        if self.certificates.contains(chain.peer) {
+            return Ok(peer);
         }
-        if now > parsed.valid_seconds.1 {
-            return Err(CertificateError::Expired.into());
-        }
-        let is_trusted = self.certificates.contains(certificate);
-        let is_signed = || {
-            // Version 3 has extensions, which only webpki evaluates.
-            parsed.version < 3
-                && self
-                    .certificates
-                    .iter()
-                    .any(|it| self.has_signed(it, &parsed))
-        };
-        if is_trusted || is_signed() {
-            Ok(())
+        let name = ConstrainedName::of(&peer, is_compared_with_host);
+        let issued = if peer.version < 3 {
+            self.check_signed_directly(&peer, name.by_trusted)
         } else {
-            Err(refused)
+            let intermediates = signers(chain.intermediates, name.by_intermediates);
+            let intermediates: Vec<_> = intermediates.cloned().collect();
+            find_path(&self.roots_for(name.by_trusted), &intermediates)
+        };
+        match issued.and_then(|()| Ok(usage::check_peer(&peer)?)) {
+            Ok(()) => Ok(peer),
+            Err(refused) => self
+                .renewed_by(&peer)
+                .ok_or_else(|| self.explain(refused, chain, name)),
         }
     }
 
-    fn has_signed(&self, signer: &CertificateDer<'_>, certificate: &Certificate<'_>) -> bool {
-        let Ok(signer) = Certificate::parse(signer) else {
-            return false;
+    /// The authorities that may issue a certificate with this common name.
+    fn roots_for(&self, host: Option<&str>) -> Arc<RootCertStore> {
+        match host {
+            Some(_) => Arc::new(root_store(signers(&self.certificates, host))),
+            None => self.roots.clone(),
+        }
+    }
+
+    /// Accepts a certificate without extensions that a trusted authority has signed.
+    fn check_signed_directly(
+        &self,
+        peer: &Certificate<'_>,
+        host: Option<&str>,
+    ) -> Result<(), Error> {
+        let has_signed = |signer: Certificate<'_>| {
+            signer.subject == peer.issuer
+                && usage::check_signer(&signer, host).is_ok()
+                && self.is_signature_valid(
+                    &signer,
+                    peer.signed_part,
+                    peer.signature,
+                    peer.signature_algorithm,
+                )
         };
-        signer.subject == certificate.issuer
-            && self.is_signature_valid(
-                &signer,
-                certificate.signed_part,
-                certificate.signature,
-                certificate.signature_algorithm,
-            )
+        match parsed(&self.certificates).any(has_signed) {
+            true => Ok(()),
+            false => Err(CertificateError::UnknownIssuer.into()),
+        }
+    }
+
+    /// The trusted certificate whose owner has signed its name and key anew, as `keytool -selfcert`
+    /// does. The handshake proves that the peer has that key.
+    fn renewed_by(&self, peer: &Certificate<'_>) -> Option<Certificate<'_>> {
+        if peer.issuer != peer.subject {
+            return None;
+        }
+        parsed(&self.certificates)
+            .find(|it| it.subject == peer.subject && it.public_key == peer.public_key)
+    }
+
+    /// Replaces the error of an unknown issuer if the issuer is known but may not sign.
+    fn explain(&self, refused: Error, chain: Chain<'_>, name: ConstrainedName<'_>) -> Error {
+        if refused != CertificateError::UnknownIssuer.into() {
+            return refused;
+        }
+        let sent = parsed(std::slice::from_ref(chain.peer)).chain(parsed(chain.intermediates));
+        let issued = sent.filter(|it| it.issuer != it.subject);
+        let issuers: BTreeSet<&[u8]> = issued.map(|it| it.issuer).collect();
+        let trusted = parsed(&self.certificates).map(|it| (it, name.by_trusted));
+        let intermediates = parsed(chain.intermediates).map(|it| (it, name.by_intermediates));
+        trusted
+            .chain(intermediates)
+            .filter(|(signer, _)| issuers.contains(signer.subject))
+            .find_map(|(signer, host)| usage::check_signer(&signer, host).err())
+            .map_or(refused, Error::from)
     }
 
     fn is_signature_valid(
@@ -158,6 +225,38 @@ impl Trust {
     }
 }
 
+fn parsed<'a>(certificates: &'a [CertificateDer<'a>]) -> impl Iterator<Item = Certificate<'a>> {
+    let all = certificates.iter();
+    all.filter_map(|it| Certificate::parse(it).ok())
+}
+
+/// The certificates that may issue others, and one for the common name `host` if it is given.
+fn signers<'a>(
+    certificates: &'a [CertificateDer<'a>],
+    host: Option<&str>,
+) -> impl Iterator<Item = &'a CertificateDer<'a>> {
+    certificates.iter().filter(move |it| {
+        Certificate::parse(it).is_ok_and(|signer| usage::check_signer(&signer, host).is_ok())
+    })
+}
+
+fn root_store<'a>(certificates: impl Iterator<Item = &'a CertificateDer<'a>>) -> RootCertStore {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(certificates.cloned());
+    roots
+}
+
+fn check_validity(certificate: &Certificate<'_>, now: UnixTime) -> Result<(), Error> {
+    let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
+    if now < certificate.valid_seconds.0 {
+        return Err(CertificateError::NotValidYet.into());
+    }
+    if now > certificate.valid_seconds.1 {
+        return Err(CertificateError::Expired.into());
+    }
+    Ok(())
+}
+
 fn bad_encoding() -> Error {
     CertificateError::BadEncoding.into()
 }
@@ -166,25 +265,27 @@ fn bad_encoding() -> Error {
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
     trust: Trust,
-    webpki: Arc<dyn ClientCertVerifier>,
+    /// `None` if the trust store has only certificates of clients.
+    webpki: Option<Arc<dyn ClientCertVerifier>>,
     subjects: Vec<DistinguishedName>,
     is_required: bool,
 }
 
 impl ClientVerifier {
-    /// Fails if `trust` has no certificates.
+    /// Returns `None` if `trust` has no certificates.
     pub(super) fn new(
         trust: Trust,
         is_required: bool,
         provider: &Arc<CryptoProvider>,
-    ) -> Result<Self, rustls::server::VerifierBuilderError> {
+    ) -> Option<Self> {
+        // Java clients offer a self-signed certificate only if its name is in the request.
+        let subjects = root_store(trust.certificates.iter()).subjects();
         let roots = trust.roots.clone();
-        let webpki =
-            WebPkiClientVerifier::builder_with_provider(roots, provider.clone()).build()?;
-        Ok(Self {
-            subjects: trust.roots.subjects(),
+        let webpki = WebPkiClientVerifier::builder_with_provider(roots, provider.clone()).build();
+        (!subjects.is_empty()).then(|| Self {
+            subjects,
             trust,
-            webpki,
+            webpki: webpki.ok(),
             is_required,
         })
     }
@@ -205,13 +306,18 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let verified = self
-            .webpki
-            .verify_client_cert(certificate, intermediates, now);
-        verified.or_else(|refused| {
-            self.trust.check_directly(certificate, now, refused)?;
-            Ok(ClientCertVerified::assertion())
-        })
+        let chain = Chain {
+            peer: certificate,
+            intermediates,
+        };
+        // No name of a client is compared with a host, so the authorities are always the same.
+        self.trust.verify(chain, now, false, |_, intermediates| {
+            let webpki = self.webpki.as_ref();
+            let webpki = webpki.ok_or(CertificateError::UnknownIssuer)?;
+            let verified = webpki.verify_client_cert(certificate, intermediates, now);
+            verified.map(drop)
+        })?;
+        Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -255,9 +361,13 @@ impl ServerCertVerifier for ServerVerifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let verified = ParsedCertificate::try_from(certificate).and_then(|parsed| {
+        let chain = Chain {
+            peer: certificate,
+            intermediates,
+        };
+        let find_path = |roots: &RootCertStore, intermediates: &[CertificateDer<'_>]| {
+            let parsed = ParsedCertificate::try_from(certificate)?;
             let algorithms = self.trust.algorithms.all;
-            let roots = &self.trust.roots;
             verify_server_cert_signed_by_trust_anchor(
                 &parsed,
                 roots,
@@ -265,13 +375,11 @@ impl ServerCertVerifier for ServerVerifier {
                 now,
                 algorithms,
             )
-        });
-        verified.or_else(|refused| self.trust.check_directly(certificate, now, refused))?;
-        if self.checks_host_name {
-            let parsed = Certificate::parse(certificate).map_err(|_| bad_encoding())?;
-            if !is_issued_for(&parsed, host) {
-                return Err(CertificateError::NotValidForName.into());
-            }
+        };
+        let is_compared = self.checks_host_name && matches!(host, ServerName::DnsName(_));
+        let named = self.trust.verify(chain, now, is_compared, find_path)?;
+        if self.checks_host_name && !is_issued_for(&named, host) {
+            return Err(CertificateError::NotValidForName.into());
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -319,15 +427,12 @@ fn is_issued_for(certificate: &Certificate<'_>, host: &ServerName<'_>) -> bool {
         }
         _ => return false,
     };
+    if let Some(name) = usage::common_name_as_host(certificate) {
+        return matches_host(name, host);
+    }
     let mut hosts = names
         .iter()
-        .filter(|name| name.kind == AlternativeName::DNS_NAME)
-        .peekable();
-    if hosts.peek().is_none() {
-        return certificate
-            .common_name()
-            .is_some_and(|name| matches_host(name, host));
-    }
+        .filter(|name| name.kind == AlternativeName::DNS_NAME);
     hosts.any(|name| std::str::from_utf8(name.content).is_ok_and(|name| matches_host(name, host)))
 }
 

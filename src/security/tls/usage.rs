@@ -1,0 +1,183 @@
+//! What the extensions of a certificate allow its owner to do (RFC 5280, section 4.2.1).
+//!
+//! webpki ignores key usages and the basic constraints of trusted certificates, and applies name
+//! constraints to alternative names only. The crate `x509-cert` decodes these extensions. One that
+//! it cannot decode allows nothing.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use rustls::{CertificateError, OtherError};
+use x509_cert::der::asn1::AnyRef;
+use x509_cert::der::oid::AssociatedOid;
+use x509_cert::der::{self, Decode};
+use x509_cert::ext::pkix::constraints::name::GeneralSubtrees;
+use x509_cert::ext::pkix::name::GeneralName;
+use x509_cert::ext::pkix::{BasicConstraints, KeyUsage, NameConstraints};
+
+use super::certificate::{AlternativeName, Certificate};
+
+/// Why a certificate may not be used as a peer uses it.
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Misuse {
+    #[error("its key usage lacks digitalSignature")]
+    NoDigitalSignature,
+    #[error("a signer in its chain is not a CA certificate: it lacks basicConstraints=CA:TRUE")]
+    SignerIsNoAuthority,
+    #[error("a signer in its chain has a key usage without keyCertSign")]
+    SignerLacksKeyCertSign,
+    #[error("its common name {0} violates the name constraints of a signer in its chain")]
+    NameIsNotPermitted(String),
+}
+
+// rustls prints the errors of verifiers with `Debug`.
+impl fmt::Debug for Misuse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl From<Misuse> for rustls::Error {
+    fn from(misuse: Misuse) -> Self {
+        CertificateError::Other(OtherError(Arc::new(misuse))).into()
+    }
+}
+
+/// Checks that the owner may sign a handshake, as all supported cipher suites require.
+pub(super) fn check_peer(peer: &Certificate<'_>) -> Result<(), Misuse> {
+    match allows(peer, KeyUsage::digital_signature) {
+        true => Ok(()),
+        false => Err(Misuse::NoDigitalSignature),
+    }
+}
+
+/// Checks that the owner may issue certificates, and one for the common name `host` if it is given.
+pub(super) fn check_signer(signer: &Certificate<'_>, host: Option<&str>) -> Result<(), Misuse> {
+    // Earlier versions cannot say whether they are authorities, so Java lets trusted ones sign.
+    if signer.version >= 3 && !is_authority(signer).unwrap_or(false) {
+        return Err(Misuse::SignerIsNoAuthority);
+    }
+    if !allows(signer, KeyUsage::key_cert_sign) {
+        return Err(Misuse::SignerLacksKeyCertSign);
+    }
+    match host {
+        Some(host) if !permits_host(signer, host).unwrap_or(false) => {
+            Err(Misuse::NameIsNotPermitted(host.to_owned()))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// The common name, if it stands for a host because no alternative name does.
+pub(super) fn common_name_as_host<'a>(certificate: &Certificate<'a>) -> Option<&'a str> {
+    let names = certificate.alternative_names();
+    let has_host = names.iter().any(|it| it.kind == AlternativeName::DNS_NAME);
+    let name = certificate.common_name().filter(|_| !has_host);
+    name.filter(|name| name.parse::<IpAddr>().is_err())
+}
+
+/// Whether a name has the syntax of a host name, unlike `Jane Doe`.
+pub(super) fn is_host_name(name: &str) -> bool {
+    name.split('.').all(|label| {
+        label.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && label.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
+    })
+}
+
+fn is_authority(certificate: &Certificate<'_>) -> der::Result<bool> {
+    let Some(value) = extension::<BasicConstraints>(certificate)? else {
+        return Ok(false);
+    };
+    // The crate's type limits the path length to 255, and Java programs write 2147483647.
+    let fields = Vec::<AnyRef<'_>>::from_der(value)?;
+    fields.first().map_or(Ok(false), |flag| flag.decode_as())
+}
+
+/// Whether a certificate has this key usage, or no key usage at all.
+fn allows(certificate: &Certificate<'_>, usage: fn(&KeyUsage) -> bool) -> bool {
+    match extension::<KeyUsage>(certificate) {
+        Ok(Some(value)) => KeyUsage::from_der(value).is_ok_and(|usages| usage(&usages)),
+        Ok(None) => true,
+        Err(_) => false,
+    }
+}
+
+fn permits_host(signer: &Certificate<'_>, host: &str) -> der::Result<bool> {
+    let Some(value) = extension::<NameConstraints>(signer)? else {
+        return Ok(true);
+    };
+    let constraints = NameConstraints::from_der(value)?;
+    let permitted = domains(constraints.permitted_subtrees);
+    let excluded = domains(constraints.excluded_subtrees);
+    Ok(is_within_constraints(host, &permitted, &excluded))
+}
+
+/// The host names among name constraints, in lower case.
+fn domains(subtrees: Option<GeneralSubtrees>) -> Vec<String> {
+    let domains = subtrees.into_iter().flatten().filter_map(|subtree| {
+        let GeneralName::DnsName(name) = subtree.base else {
+            return None;
+        };
+        Some(name.as_str().to_ascii_lowercase())
+    });
+    domains.collect()
+}
+
+/// Whether all hosts that a name stands for are permitted. Its first label can be a star.
+fn is_within_constraints(name: &str, permitted: &[String], excluded: &[String]) -> bool {
+    let name = name.to_ascii_lowercase();
+    let is_in = |domain: &String| match name.strip_suffix(domain) {
+        Some(_) if domain.is_empty() || domain.starts_with('.') => true,
+        Some(labels) => labels.is_empty() || labels.ends_with('.'),
+        None => false,
+    };
+    let is_covered_by_star = |host: &String| {
+        let parent = host.split_once('.').map(|(_, parent)| parent);
+        parent.is_some() && name.strip_prefix("*.") == parent
+    };
+    (permitted.is_empty() || permitted.iter().any(is_in))
+        && !excluded
+            .iter()
+            .any(|it| is_in(it) || is_covered_by_star(it))
+}
+
+/// The encoded value of an extension. Other extensions are not decoded, since the crate refuses some
+/// valid identifiers, such as those made of a UUID.
+fn extension<'a, T: AssociatedOid>(certificate: &Certificate<'a>) -> der::Result<Option<&'a [u8]>> {
+    let Some(extensions) = certificate.extensions else {
+        return Ok(None);
+    };
+    let all = Vec::<Vec<AnyRef<'a>>>::from_der(extensions.encoding)?;
+    Ok(all.iter().find_map(|fields| match fields[..] {
+        [id, .., value] if id.value() == T::OID.as_bytes() => Some(value.value()),
+        _ => None,
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_constraint_covers_a_domain_and_the_names_below_it() {
+        let is_permitted = |name, domain: &str| is_within_constraints(name, &[domain.into()], &[]);
+        for name in ["team.test", "a.b.TEAM.test", "*.team.test"] {
+            assert!(is_permitted(name, "team.test"), "{name}");
+        }
+        for name in ["steam.test", "test", "*.test", "team.test.example"] {
+            assert!(!is_permitted(name, "team.test"), "{name}");
+        }
+        assert!(is_permitted("a.team.test", ".team.test"));
+        assert!(!is_permitted("team.test", ".team.test"));
+    }
+
+    #[test]
+    fn a_star_may_not_stand_for_an_excluded_host() {
+        let is_permitted = |name, domain: &str| is_within_constraints(name, &[], &[domain.into()]);
+        assert!(is_permitted("b1.kafka.test", "b0.kafka.test"));
+        assert!(is_permitted("*.team.test", "b0.kafka.test"));
+        assert!(!is_permitted("*.kafka.test", "b0.kafka.test"));
+        assert!(!is_permitted("localhost", ""));
+    }
+}
