@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
@@ -60,6 +60,28 @@ pub(crate) struct Cluster {
     brokers: BTreeMap<i32, BrokerAddress>,
     controller_id: i32,
     connections: BTreeMap<i32, Connection>,
+    /// The brokers whose last request failed, the latest failure last. Metadata lists a dead broker
+    /// until the controller fences it.
+    failed: Vec<i32>,
+}
+
+/// The growing pauses between the attempts of one operation, which end at its time limit.
+#[derive(Debug)]
+pub(crate) struct Retries {
+    deadline: Instant,
+    backoff: Duration,
+}
+
+impl Retries {
+    /// Waits for the next attempt, or returns `false` at once if there is no time for one.
+    pub(crate) async fn wait(&mut self) -> bool {
+        if clock::now() + self.backoff >= self.deadline {
+            return false;
+        }
+        clock::sleep(self.backoff).await;
+        self.backoff = (self.backoff * 2).min(BACKOFF_MAX);
+        true
+    }
 }
 
 impl Cluster {
@@ -69,7 +91,8 @@ impl Cluster {
         let bootstrap = addresses
             .filter(|address| !address.is_empty())
             .map(split_address)
-            .collect::<Result<Vec<_>, _>>()?;
+            .collect::<Result<Vec<_>, _>>()
+            .inspect_err(|error| warn!("Invalid url in bootstrap.servers: {error}"))?;
         let bootstrap = resolvable_addresses(bootstrap).await?;
         let mut cluster = Self {
             options,
@@ -77,6 +100,7 @@ impl Cluster {
             brokers: BTreeMap::new(),
             controller_id: BOOTSTRAP_ID,
             connections: BTreeMap::new(),
+            failed: Vec::new(),
         };
         cluster.metadata(Some(&[])).await?;
         Ok(cluster)
@@ -87,51 +111,72 @@ impl Cluster {
         &self.brokers
     }
 
-    /// Sends a request and returns its response. Repeats it on a new connection if the connection
-    /// failed, until `api_timeout` has passed.
+    /// Sends a request and returns its response. Repeats it until `api_timeout` has passed if the
+    /// connection failed, with another broker unless the target is a certain one.
     pub(crate) async fn call<R: Request>(
         &mut self,
         target: Target,
         request: &R,
     ) -> Result<R::Response, ClientError> {
-        self.call_up_to(target, request, i16::MAX).await
-    }
-
-    /// Like [`Self::call`], but with a version of at most `newest`.
-    pub(crate) async fn call_up_to<R: Request>(
-        &mut self,
-        target: Target,
-        request: &R,
-        newest: i16,
-    ) -> Result<R::Response, ClientError> {
-        let deadline = clock::now() + self.options.api_timeout;
-        let mut backoff = BACKOFF_MIN;
+        let mut retries = self.retries();
         loop {
-            let error = match self.try_call(target, request, newest).await {
-                Err(error) if error.is_retriable() => error,
+            match self.call_once(target, request, i16::MAX).await {
+                Err(error) if error.is_retriable() && retries.wait().await => {}
                 ended => return ended,
-            };
-            if clock::now() + backoff >= deadline {
-                return Err(error);
             }
-            tokio::time::sleep(backoff).await;
-            backoff = (backoff * 2).min(BACKOFF_MAX);
         }
     }
 
-    async fn try_call<R: Request>(
+    /// Sends a request to each broker. Starts anew with the current brokers if one is unreachable,
+    /// since the others take over its work.
+    pub(crate) async fn call_all<R: Request>(
+        &mut self,
+        request: &R,
+    ) -> Result<Vec<R::Response>, ClientError> {
+        let mut retries = self.retries();
+        'all: loop {
+            let mut responses = Vec::new();
+            for id in self.brokers.keys().copied().collect::<Vec<_>>() {
+                match self.call_once(Target::Broker(id), request, i16::MAX).await {
+                    Ok(response) => responses.push(response),
+                    Err(error) if error.is_unreachable() && retries.wait().await => {
+                        self.metadata(Some(&[])).await?;
+                        continue 'all;
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+            return Ok(responses);
+        }
+    }
+
+    /// Sends a request once, in a version of at most `newest`. This is for requests to a leader or
+    /// coordinator, which the caller must look up again if the broker is unreachable.
+    pub(crate) async fn call_once<R: Request>(
         &mut self,
         target: Target,
         request: &R,
         newest: i16,
     ) -> Result<R::Response, ClientError> {
         let node_id = self.node_id(target);
-        let connection = self.connection(node_id).await?;
-        let called = connection.call_up_to(request, newest).await;
+        let called = match self.connection(node_id).await {
+            Ok(connection) => connection.call_up_to(request, newest).await,
+            Err(error) => Err(error),
+        };
+        self.failed.retain(|id| *id != node_id);
         if called.as_ref().is_err_and(ClientError::is_retriable) {
             self.connections.remove(&node_id);
+            self.failed.push(node_id);
         }
         called
+    }
+
+    /// Starts the time limit of an operation with its repetitions.
+    pub(crate) fn retries(&self) -> Retries {
+        Retries {
+            deadline: clock::now() + self.options.api_timeout,
+            backoff: BACKOFF_MIN,
+        }
     }
 
     /// Sends a request that has no response, such as Produce with acks=0.
@@ -141,7 +186,11 @@ impl Cluster {
         request: &R,
     ) -> Result<(), ClientError> {
         let node_id = self.node_id(target);
-        self.connection(node_id).await?.send_only(request).await
+        let sent = self.connection(node_id).await?.send_only(request).await;
+        if sent.is_err() {
+            self.connections.remove(&node_id);
+        }
+        sent
     }
 
     async fn connection(&mut self, node_id: i32) -> Result<&mut Connection, ClientError> {
@@ -151,11 +200,6 @@ impl Cluster {
         }
         let connection = self.connections.get_mut(&node_id);
         connection.ok_or(ClientError::UnknownBroker { node_id })
-    }
-
-    /// The limit for a request with its repetitions.
-    pub(crate) fn api_timeout(&self) -> Duration {
-        self.options.api_timeout
     }
 
     /// The limit for one request in milliseconds.
@@ -191,15 +235,22 @@ impl Cluster {
     }
 
     fn node_id(&self, target: Target) -> i32 {
+        let controller = self.controller_id;
         match target {
             Target::Broker(node_id) => node_id,
-            Target::Controller if self.brokers.contains_key(&self.controller_id) => {
-                self.controller_id
+            // Every other broker forwards the request to the active controller.
+            Target::Controller
+                if self.brokers.contains_key(&controller) && !self.failed.contains(&controller) =>
+            {
+                controller
             }
             Target::Any | Target::Controller => {
-                let connected = self.connections.keys().next();
-                let listed = self.brokers.keys().next();
-                *connected.or(listed).unwrap_or(&BOOTSTRAP_ID)
+                let connected = self.connections.keys().next().copied();
+                let known = self.brokers.keys().copied().chain([BOOTSTRAP_ID]);
+                let last_failure = |id: &i32| self.failed.iter().position(|it| it == id);
+                connected
+                    .or_else(|| known.min_by_key(last_failure))
+                    .unwrap_or(BOOTSTRAP_ID)
             }
         }
     }

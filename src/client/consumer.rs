@@ -432,7 +432,11 @@ async fn offset_at(
         .with_replica_id(BrokerId(-1))
         .with_isolation_level(isolation_level)
         .with_topics(vec![topic]);
-    let response = cluster.call(Target::Broker(leader), &request).await?;
+    let called = cluster.call_once(Target::Broker(leader), &request, i16::MAX);
+    let response = match called.await {
+        Err(error) if error.is_unreachable() => return Ok(Err(ErrorCode::NetworkException)),
+        called => called?,
+    };
     let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
     Ok(match partitions.next() {
         Some(found) if found.error_code == 0 => Ok(found.offset),

@@ -33,6 +33,11 @@ impl ClientError {
         matches!(self, Self::UnsupportedApi { .. })
     }
 
+    /// Whether the broker is gone for now, so that another one may have taken over its work.
+    pub(crate) fn is_unreachable(&self) -> bool {
+        self.is_retriable() || matches!(self, Self::UnknownBroker { .. })
+    }
+
     /// Whether the same request may succeed on a new connection.
     pub(crate) fn is_retriable(&self) -> bool {
         matches!(

@@ -388,9 +388,17 @@ impl GroupMember {
     }
 
     async fn connect(&self, cluster: &mut Cluster) -> Result<Connection, GroupError> {
-        let found = cluster.group_coordinator(&self.options.group_id).await?;
-        let node_id = found.map_err(GroupError::Refused)?;
-        let mut connection = cluster.open_connection(node_id).await?;
+        let mut retries = cluster.retries();
+        let mut connection = loop {
+            let found = cluster.group_coordinator(&self.options.group_id).await?;
+            let node_id = found.map_err(GroupError::Refused)?;
+            match cluster.open_connection(node_id).await {
+                Err(error) if error.is_unreachable() && retries.wait().await => {
+                    cluster.metadata(Some(&[])).await?;
+                }
+                opened => break opened?,
+            }
+        };
         // JoinGroup waits for all members, for at most the rebalance timeout.
         let wait_ms = u64::try_from(self.options.rebalance_timeout_ms).unwrap_or_default();
         connection.set_timeout(Duration::from_millis(wait_ms) + Duration::from_secs(5));

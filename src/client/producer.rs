@@ -295,14 +295,25 @@ impl Producer {
                 .with_acks(self.options.acks)
                 .with_timeout_ms(cluster.request_timeout_ms())
                 .with_topic_data(vec![topic]);
-            if self.options.acks == 0 {
-                cluster.send_only(Target::Broker(leader), &request).await?;
+            let target = Target::Broker(leader);
+            let sent = match self.options.acks {
+                0 => cluster.send_only(target, &request).await.map(|()| None),
+                _ => cluster
+                    .call_once(target, &request, i16::MAX)
+                    .await
+                    .map(Some),
+            };
+            let response = match sent {
+                // The batches wait for the next leader.
+                Err(error) if error.is_unreachable() && clock::now() < deadline => continue,
+                sent => sent?,
+            };
+            let Some(response) = response else {
                 for index in indexes {
                     self.finish(index, (ErrorCode::None, None), waiting, failed);
                 }
                 continue;
-            }
-            let response = cluster.call(Target::Broker(leader), &request).await?;
+            };
             let topics = response.responses.iter();
             for partition in topics.flat_map(|topic| &topic.partition_responses) {
                 let code = ErrorCode::from_code(partition.error_code);

@@ -1,60 +1,73 @@
 //! Requests offsets of partitions from their leaders (ListOffsets).
 
 use std::collections::{BTreeMap, HashMap};
-use std::time::Duration;
 
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, ListOffsetsResponse};
+use kafka_protocol::messages::{
+    BrokerId, ListOffsetsRequest, ListOffsetsResponse, MetadataResponse,
+};
 
 use super::exception::Exception;
 use super::names::topic_name;
 use super::session;
 use crate::client::{Cluster, Target};
 pub(super) use crate::client::{EARLIEST, LATEST};
-use crate::os::clock;
 use crate::protocol::error::ErrorCode;
 
 /// The id that clients send in place of a replica's.
 const NO_REPLICA: BrokerId = BrokerId(-1);
 
-const BACKOFF: Duration = Duration::from_millis(100);
-
 /// The name of a topic and the index of a partition.
 pub(super) type Partition = (String, i32);
 
 /// The offset of each partition for a timestamp, or -1 if no record is that new. Waits while a
-/// partition has no leader.
+/// partition has no leader, or one that is unreachable.
 pub(super) async fn list_offsets(
     cluster: &mut Cluster,
     partitions: &[Partition],
     timestamp: i64,
 ) -> Result<BTreeMap<Partition, Result<i64, Exception>>, Exception> {
-    let deadline = clock::now() + cluster.api_timeout();
+    let mut retries = cluster.retries();
     let mut offsets = BTreeMap::new();
     let mut missing = partitions.to_vec();
     loop {
-        let leaders = leaders(cluster, &missing).await?;
-        for (leader, partitions) in leaders {
-            let request = request(&partitions, timestamp);
-            let response = cluster.call(Target::Broker(leader), &request).await?;
-            offsets.extend(results(response));
+        let mut topics: Vec<&str> = missing.iter().map(|(topic, _)| topic.as_str()).collect();
+        topics.sort_unstable();
+        topics.dedup();
+        let leaders = Leaders::from(cluster.metadata(Some(&topics)).await?);
+        let mut by_leader: BTreeMap<i32, Vec<Partition>> = BTreeMap::new();
+        for partition in std::mem::take(&mut missing) {
+            match leaders.of(&partition) {
+                Ok(leader) => by_leader.entry(leader).or_default().push(partition),
+                Err(error) => {
+                    if error.is(ErrorCode::LeaderNotAvailable) {
+                        missing.push(partition.clone());
+                    }
+                    offsets.insert(partition, Err(error));
+                }
+            }
         }
-        missing.retain(|partition| offsets.get(partition).is_none_or(is_temporary));
-        if missing.is_empty() || clock::now() >= deadline {
-            break;
+        for (leader, partitions) in by_leader {
+            let (target, request) = (Target::Broker(leader), request(&partitions, timestamp));
+            match cluster.call_once(target, &request, i16::MAX).await {
+                Ok(response) => offsets.extend(results(response)),
+                Err(error) if error.is_unreachable() => {
+                    let error = Exception::from(error);
+                    offsets.extend(partitions.iter().map(|it| (it.clone(), Err(error.clone()))));
+                }
+                Err(error) => return Err(error.into()),
+            }
+            for partition in partitions {
+                let result = offsets.entry(partition.clone());
+                if is_temporary(result.or_insert_with(|| Err(no_leader()))) {
+                    missing.push(partition);
+                }
+            }
         }
-        tokio::time::sleep(BACKOFF).await;
+        if missing.is_empty() || !retries.wait().await {
+            return Ok(offsets);
+        }
     }
-    for partition in missing {
-        let no_leader = || {
-            Err(Exception::from_code(
-                ErrorCode::LeaderNotAvailable.code(),
-                None,
-            ))
-        };
-        offsets.entry(partition).or_insert_with(no_leader);
-    }
-    Ok(offsets)
 }
 
 /// Whether another broker may know the offset, or this one later.
@@ -64,39 +77,46 @@ fn is_temporary(result: &Result<i64, Exception>) -> bool {
         ErrorCode::LeaderNotAvailable,
         ErrorCode::OffsetNotAvailable,
         ErrorCode::UnknownTopicOrPartition,
+        ErrorCode::RequestTimedOut,
     ];
     let error = result.as_ref().err();
     error.is_some_and(|error| errors.iter().any(|code| error.is(*code)))
 }
 
-/// The partitions that have a leader, by its id.
-async fn leaders(
-    cluster: &mut Cluster,
-    partitions: &[Partition],
-) -> Result<HashMap<i32, Vec<Partition>>, Exception> {
-    let mut topics: Vec<&str> = partitions.iter().map(|(topic, _)| topic.as_str()).collect();
-    topics.sort_unstable();
-    topics.dedup();
-    let response = cluster.metadata(Some(&topics)).await?;
-    let mut leaders: HashMap<Partition, i32> = HashMap::new();
-    for topic in response.topics {
-        let name = topic.name.as_ref().map(|name| name.to_string());
-        let name = name.unwrap_or_default();
-        for partition in topic.partitions {
-            let leader = partition.leader_id.0;
-            leaders.insert((name.clone(), partition.partition_index), leader);
+fn no_leader() -> Exception {
+    Exception::from_code(ErrorCode::LeaderNotAvailable.code(), None)
+}
+
+/// The error code of each topic in a Metadata response, and the leaders of its partitions.
+struct Leaders(HashMap<String, (i16, HashMap<i32, i32>)>);
+
+impl From<MetadataResponse> for Leaders {
+    fn from(response: MetadataResponse) -> Self {
+        let topics = response.topics.into_iter().filter_map(|topic| {
+            let partitions = topic.partitions.iter();
+            let leaders = partitions.map(|it| (it.partition_index, it.leader_id.0));
+            let leaders = leaders.collect();
+            Some((topic.name?.to_string(), (topic.error_code, leaders)))
+        });
+        Self(topics.collect())
+    }
+}
+
+impl Leaders {
+    fn of(&self, (topic, index): &Partition) -> Result<i32, Exception> {
+        let unknown = ErrorCode::UnknownTopicOrPartition.code();
+        let (code, leaders) = self.0.get(topic).ok_or_else(no_leader)?;
+        let missing = (*code == unknown).then(|| format!("The topic {topic} does not exist."));
+        Exception::check(*code, missing.as_deref())?;
+        match leaders.get(index) {
+            Some(leader) if *leader >= 0 => Ok(*leader),
+            Some(_) => Err(no_leader()),
+            None => {
+                let message = format!("The topic {topic} has no partition {index}.");
+                Err(Exception::from_code(unknown, Some(&message)))
+            }
         }
     }
-    let mut by_leader: HashMap<i32, Vec<Partition>> = HashMap::new();
-    for partition in partitions {
-        if let Some(leader) = leaders.get(partition).filter(|leader| **leader >= 0) {
-            by_leader
-                .entry(*leader)
-                .or_default()
-                .push(partition.clone());
-        }
-    }
-    Ok(by_leader)
 }
 
 fn request(partitions: &[Partition], timestamp: i64) -> ListOffsetsRequest {

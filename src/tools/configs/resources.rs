@@ -127,10 +127,7 @@ async fn all_names(cluster: &mut Cluster, kind: EntityType) -> Result<Vec<String
             names.extend(topics.filter_map(|topic| Some(topic.name?.to_string())));
         }
         EntityType::Groups => {
-            let brokers: Vec<i32> = cluster.brokers().keys().copied().collect();
-            for broker in brokers {
-                let request = ListGroupsRequest::default();
-                let response = cluster.call(Target::Broker(broker), &request).await?;
+            for response in cluster.call_all(&ListGroupsRequest::default()).await? {
                 Exception::check(response.error_code, None).map_err(request_error)?;
                 let groups = response.groups.into_iter();
                 names.extend(groups.map(|group| group.group_id.to_string()));

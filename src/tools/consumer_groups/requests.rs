@@ -1,7 +1,6 @@
 //! Asks brokers for groups, their members and offsets, and changes offsets.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use kafka_protocol::messages::consumer_group_describe_response::{
     Assignment as DescribedAssignment, DescribedGroup,
@@ -21,15 +20,12 @@ use super::super::exception::Exception;
 use super::super::names::{string, topic_name};
 use super::super::offsets::Partition;
 use crate::client::{Cluster, NextOffset, Target};
-use crate::os::clock;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::subscription::{Assignment, PROTOCOL_TYPE};
 
 /// OffsetCommit and OffsetFetch have topic names up to this version, and ids later. The other
 /// requests here have no newer version.
 const NEWEST_WITH_NAMES: i16 = 9;
-
-const BACKOFF: Duration = Duration::from_millis(100);
 
 /// The types and the states of groups of consumers, in the order of Kafka's messages.
 pub(super) const GROUP_TYPES: [&str; 2] = ["Consumer", "Classic"];
@@ -99,25 +95,29 @@ fn is_temporary(code: i16) -> bool {
 }
 
 /// Sends a request to the coordinator of a group. Repeats it while the error code that `code_of`
-/// finds in the response says that the coordinator is loading or has moved.
+/// finds in the response says that the coordinator is loading or has moved, or while it is
+/// unreachable.
 pub(super) async fn call_coordinator<R: Request>(
     cluster: &mut Cluster,
     group_id: &str,
     request: &R,
     code_of: impl Fn(&R::Response) -> i16,
 ) -> Result<R::Response, Exception> {
-    let deadline = clock::now() + cluster.api_timeout();
+    let mut retries = cluster.retries();
     loop {
         let coordinator = cluster.group_coordinator(group_id).await?;
         let coordinator = coordinator.map_err(|code| Exception::from_code(code.code(), None))?;
         let target = Target::Broker(coordinator);
-        let response = cluster
-            .call_up_to(target, request, NEWEST_WITH_NAMES)
-            .await?;
-        if !is_temporary(code_of(&response)) || clock::now() >= deadline {
-            return Ok(response);
+        let called = cluster.call_once(target, request, NEWEST_WITH_NAMES).await;
+        let may_pass = match &called {
+            Ok(response) => is_temporary(code_of(response)),
+            Err(error) => error.is_unreachable(),
+        };
+        if !may_pass || !retries.wait().await {
+            return Ok(called?);
         }
-        clock::sleep(BACKOFF).await;
+        // The next coordinator may be a broker that has joined since, or has another address.
+        cluster.metadata(Some(&[])).await?;
     }
 }
 
@@ -132,10 +132,8 @@ pub(super) async fn list_groups(
     let request = ListGroupsRequest::default()
         .with_states_filter(strings(states))
         .with_types_filter(strings(types));
-    let brokers: Vec<i32> = cluster.brokers().keys().copied().collect();
     let mut groups = BTreeMap::new();
-    for broker in brokers {
-        let response = list_groups_of(cluster, broker, &request).await?;
+    for response in list_groups_of_all_brokers(cluster, request).await? {
         for group in response.groups {
             // A group that has only committed offsets has no protocol type.
             let protocol_type = group.protocol_type.as_str();
@@ -152,16 +150,15 @@ pub(super) async fn list_groups(
     Ok(groups.into_values().collect())
 }
 
-async fn list_groups_of(
+async fn list_groups_of_all_brokers(
     cluster: &mut Cluster,
-    broker: i32,
-    request: &ListGroupsRequest,
-) -> Result<ListGroupsResponse, Exception> {
-    let deadline = clock::now() + cluster.api_timeout();
-    let mut request = request.clone();
+    mut request: ListGroupsRequest,
+) -> Result<Vec<ListGroupsResponse>, Exception> {
+    let types = request.types_filter.clone();
+    let mut retries = cluster.retries();
     loop {
-        let response = match cluster.call(Target::Broker(broker), &request).await {
-            Ok(response) => response,
+        let mut responses = match cluster.call_all(&request).await {
+            Ok(responses) => responses,
             // Brokers before Kafka 3.8 have no filter for types, and only classic groups.
             Err(error)
                 if error.is_unsupported() && request.types_filter.contains(&string("Classic")) =>
@@ -171,11 +168,20 @@ async fn list_groups_of(
             }
             Err(error) => return Err(error.into()),
         };
-        if !is_temporary(response.error_code) || clock::now() >= deadline {
-            Exception::check(response.error_code, None)?;
-            return Ok(response);
+        let is_loading = responses.iter().any(|it| is_temporary(it.error_code));
+        if is_loading && retries.wait().await {
+            continue;
         }
-        clock::sleep(BACKOFF).await;
+        for response in &mut responses {
+            Exception::check(response.error_code, None)?;
+            if request.types_filter != types {
+                response.groups.retain(|group| {
+                    let kind = &group.group_type;
+                    kind.is_empty() || types.iter().any(|it| it.eq_ignore_ascii_case(kind))
+                });
+            }
+        }
+        return Ok(responses);
     }
 }
 
