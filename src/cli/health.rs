@@ -1,4 +1,4 @@
-//! `barnabas health`: whether the node on this machine accepts records, for health checks.
+//! `barnabas health`: whether the node on this machine is in service, for health checks.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use kafka_protocol::messages::{BrokerId, DescribeLogDirsRequest, MetadataRequest};
 
-use super::{StartArgs, settings};
+use super::{StartArgs, parse_override, settings};
 use crate::client::{ClientError, Connection};
 use crate::config::listeners::SecurityProtocol;
 use crate::config::{BrokerConfig, Endpoint};
@@ -25,9 +25,13 @@ pub(super) struct HealthArgs {
     /// The properties file of the node. Without one, KAFKA_* variables and the defaults apply.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+    /// An option that the node was started with; can be repeated. All options are then read as by
+    /// `start`.
+    #[arg(long = "override", value_name = "KEY=VALUE", value_parser = parse_override)]
+    overrides: Vec<(String, String)>,
 }
 
-/// Why a node does not accept records.
+/// Why a node is not in service.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Unhealthy {
     #[error("{0}")]
@@ -50,8 +54,12 @@ pub(super) enum Unhealthy {
 /// broker only has to respond, so that controllers can be started one after the other.
 pub(super) async fn check(args: &HealthArgs) -> Result<(), Unhealthy> {
     let config = match &args.config {
-        Some(file) => settings::load_file(file),
-        None => settings::load_config(&StartArgs::default()),
+        Some(file) if args.overrides.is_empty() => settings::load_file(file),
+        Some(_) | None => settings::load_config(&StartArgs {
+            config: args.config.clone(),
+            overrides: args.overrides.clone(),
+            ..StartArgs::default()
+        }),
     };
     let config = config.map_err(Unhealthy::Config)?;
     let endpoint = usable_endpoint(&config).ok_or(Unhealthy::NoUsableListener)?;

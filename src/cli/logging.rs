@@ -1,9 +1,10 @@
 //! Logging to standard output in the format of Kafka: `[time] LEVEL message (logger)`.
 
 use std::fmt;
+use std::io::Write;
 
-use tracing::{Event, Subscriber};
-use tracing_subscriber::filter::Targets;
+use tracing::{Event, Level, Subscriber, enabled, warn};
+use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
@@ -14,21 +15,17 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::os::log_levels;
 
-/// The default log levels. openraft would log every election and append, and each failed request
-/// as an error. The quorum logs failures itself.
-const DEFAULT_FILTER: &str =
-    "info,openraft=error,openraft::replication=off,openraft::core::raft_core=off";
+/// The default levels of openraft, which would log every election and append, and each failed
+/// request as an error. The quorum logs failures itself.
+const OPENRAFT_FILTER: &str =
+    "openraft=error,openraft::replication=off,openraft::core::raft_core=off";
 
 /// Starts logging with the levels in `BARNABAS_LOG`, such as `info,barnabas::net=debug`.
 pub(crate) fn initialize() {
-    let chosen = std::env::var("BARNABAS_LOG").unwrap_or_default();
-    let (chosen, targets) = match chosen.parse::<Targets>() {
-        Ok(targets) if !chosen.is_empty() => (chosen, targets),
-        Ok(_) | Err(_) => (
-            DEFAULT_FILTER.to_owned(),
-            DEFAULT_FILTER.parse().unwrap_or_default(),
-        ),
-    };
+    let given = std::env::var_os("BARNABAS_LOG").unwrap_or_default();
+    let given = given.to_string_lossy();
+    let (chosen, ignored) = complete_filter(&given);
+    let targets: Targets = chosen.parse().unwrap_or_default();
     let (filter, handle) = reload::Layer::new(targets);
     let lines = tracing_subscriber::fmt::layer()
         .with_ansi(false)
@@ -42,6 +39,39 @@ pub(crate) fn initialize() {
         // The filter exists until the process ends, so replacing it does not fail.
         let _ = handle.reload(filter);
     });
+    if ignored.is_empty() {
+        return;
+    }
+    let message = format!(
+        "BARNABAS_LOG: ignoring {}; write a level (error, warn, info, debug, trace or off), or a \
+         list such as info,barnabas::net=debug",
+        ignored.join(", ")
+    );
+    match enabled!(Level::WARN) {
+        true => warn!("{message}"),
+        // Writing fails if the reader has closed the pipe.
+        false => drop(writeln!(std::io::stderr(), "{message}")),
+    }
+}
+
+/// Returns a filter with a level for all modules, and the entries of `given` that are not in it.
+fn complete_filter(given: &str) -> (String, Vec<&str>) {
+    let is_level = |entry: &str| entry.parse::<LevelFilter>().is_ok();
+    // Any other single word would be taken as a module, and turn off all others.
+    let is_module = |entry: &str| entry.contains("::") || ["barnabas", "openraft"].contains(&entry);
+    let entries = given.split(',').map(str::trim).filter(|it| !it.is_empty());
+    let (mut entries, ignored): (Vec<&str>, Vec<&str>) = entries.partition(|entry| {
+        entry.parse::<Targets>().is_ok()
+            && (entry.contains('=') || is_level(entry) || is_module(entry))
+    });
+    if !entries.iter().any(|entry| is_level(entry)) {
+        let names_only_modules = !entries.is_empty() && ignored.is_empty();
+        if !entries.iter().any(|entry| entry.starts_with("openraft")) {
+            entries.insert(0, OPENRAFT_FILTER);
+        }
+        entries.insert(0, if names_only_modules { "error" } else { "info" });
+    }
+    (entries.join(","), ignored)
 }
 
 /// Starts logging for a command-line tool: warnings on standard error.

@@ -5,6 +5,7 @@ mod logging;
 mod quorum;
 mod settings;
 mod setup;
+mod signals;
 mod storage;
 
 use std::ffi::OsString;
@@ -15,9 +16,9 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, Parser, Subcommand};
-use tokio::signal::unix::{SignalKind, signal};
-use tracing::error;
+use tracing::{Level, enabled, error};
 
+use self::signals::StopSignals;
 use crate::config::BrokerConfig;
 use crate::config::markdown::options_as_markdown;
 use crate::os::limits;
@@ -40,7 +41,10 @@ enum Command {
     Start(StartArgs),
     /// Write the configuration of a container from mounted files and KAFKA_* variables.
     Setup(setup::SetupArgs),
-    /// Check whether the node on this machine accepts records; the exit code is 1 if it does not.
+    /// Check that the node on this machine responds, is not fenced and has usable log directories.
+    ///
+    /// The exit code is 1 otherwise. The quorum and the replicas of partitions are not checked, so
+    /// writes can fail although a node is healthy.
     Health(health::HealthArgs),
     /// Compare copies of the metadata, and rebuild a quorum that has lost its majority or was divided.
     #[command(subcommand)]
@@ -186,14 +190,16 @@ fn print_options() -> ExitCode {
 }
 
 fn fail(why: &str) -> ExitCode {
-    error!("Exiting Kafka due to fatal exception: {why}");
+    let message = format!("Exiting Kafka due to fatal exception: {why}");
+    if !enabled!(Level::ERROR) {
+        return print_failure(&message);
+    }
+    error!("{message}");
     ExitCode::FAILURE
 }
 
 async fn run_node(config: BrokerConfig, metrics: Option<SocketAddr>) -> ExitCode {
-    let signals = signal(SignalKind::terminate())
-        .and_then(|term| Ok((term, signal(SignalKind::interrupt())?)));
-    let (mut term, mut interrupt) = match signals {
+    let mut signals = match StopSignals::install() {
         Ok(signals) => signals,
         Err(why) => return fail(&format!("cannot install signal handlers: {why}")),
     };
@@ -202,12 +208,10 @@ async fn run_node(config: BrokerConfig, metrics: Option<SocketAddr>) -> ExitCode
             Ok(node) => node,
             Err(fault) => return fail(&fault.to_string()),
         },
-        _ = term.recv() => return ExitCode::SUCCESS,
-        _ = interrupt.recv() => return ExitCode::SUCCESS,
+        () = signals.received() => return ExitCode::SUCCESS,
     };
     let code = tokio::select! {
-        _ = term.recv() => ExitCode::SUCCESS,
-        _ = interrupt.recv() => ExitCode::SUCCESS,
+        () = signals.received() => ExitCode::SUCCESS,
         () = node.wait_for_failure() => ExitCode::FAILURE,
     };
     node.stop().await;

@@ -12,6 +12,7 @@ pub(crate) mod log_levels;
 pub(crate) mod net;
 pub(crate) mod page_cache;
 pub(crate) mod random;
+pub(crate) mod signals;
 #[cfg(test)]
 pub(crate) mod sim;
 #[cfg(test)]
