@@ -183,9 +183,21 @@ fn unquoted_path(text: &str) -> &str {
 /// The text of an error, with the places that set the named options and hints at mistakes.
 pub(crate) fn explain_error(error: &ConfigError, settings: &[Setting]) -> String {
     let mut text = error.message.clone();
+    // Kafka's errors about either list of listeners say "listeners", and quote the list.
+    let is_quoted = |name| {
+        last_setting(settings, name).is_some_and(|list| {
+            let list = list.value.trim();
+            text.contains(&format!("listeners from '{list}'"))
+                || text.ends_with(&format!("listeners: {list}"))
+        })
+    };
+    let names = match is_quoted("advertised.listeners") && !is_quoted("listeners") {
+        true => "advertised.listeners",
+        false => &error.message,
+    };
     let named = |setting: &&Setting| {
         let counts = last_setting(settings, &setting.name) == Some(*setting);
-        counts && contains_name(&error.message, &setting.name)
+        counts && contains_name(names, &setting.name)
     };
     let notes = settings.iter().filter(named).map(|setting| {
         let odd = suspicious_part(&setting.value).map(|odd| format!(", where {odd}"));
