@@ -302,8 +302,8 @@ pub(crate) fn describe_created_topic(
             ..entry(key, key.name, value, false, Vec::new())
         }
     };
-    let public = TOPIC_KEYS.iter().filter(|key| !key.is_internal());
-    let mut entries: Vec<ConfigEntry> = public.map(describe).collect();
+    let shown = |key: &&ConfigKey| !key.is_internal() || own.contains_key(key.name);
+    let mut entries: Vec<ConfigEntry> = TOPIC_KEYS.iter().filter(shown).map(describe).collect();
     entries.sort_by(|entry, other| entry.name.cmp(&other.name));
     entries
 }
