@@ -332,6 +332,32 @@ fn record_batches_of_old_formats_are_moved_unchanged() {
 }
 
 #[test]
+fn a_move_speeds_up_when_its_throttle_is_removed() {
+    let broker = start_with_two_log_dirs(&[]);
+    let mut client = Connection::open(&broker);
+    create_topic(&mut client, "slow", &[]);
+    for _ in 0..10 {
+        assert_eq!(client.try_produce("slow", &vec![b'x'; 500_000]), 0);
+    }
+    let throttle = "replica.alter.log.dirs.io.max.bytes.per.second";
+    let set = |client: &mut Connection, rate| alter_option(client, (BROKER, "1"), throttle, rate);
+    assert_eq!(set(&mut client, Some("1")), 0);
+    let other = other_dir(&broker);
+    assert_eq!(move_replica(&mut client, "slow", utf8(&other)), 0);
+    wait_until("some records are copied", || {
+        let replicas = describe_log_dirs(&mut client)["other"].clone().unwrap();
+        let copy = replicas.get(&("slow".to_owned(), 0));
+        copy.is_some_and(|copy| (1..10).contains(&copy[0].lag))
+    });
+
+    // At the old rate, the bytes that are copied so far would cause a pause of a minute.
+    let removed_at = Instant::now();
+    assert_eq!(set(&mut client, None), 0);
+    wait_until("the replica has moved", || other.join("slow-0").exists());
+    assert!(removed_at.elapsed().as_secs() < 40);
+}
+
+#[test]
 fn a_move_between_log_directories_can_be_observed_and_cancelled() {
     let mut broker = start_with_two_log_dirs(&[]);
     let mut client = Connection::open(&broker);

@@ -306,8 +306,8 @@ impl ReplicaManager {
             is_stopped: &|| tasks.is_stopping() || is_over(),
         };
         let copied = work.copy_until_near_end(&|bytes| {
-            let rate = self.options.current().replica_move_bytes_per_second();
-            throttler.throttle(bytes, as_rate(rate), tasks, is_over);
+            let rate = || as_rate(self.options.current().replica_move_bytes_per_second());
+            throttler.throttle(bytes, rate, tasks, is_over);
         });
         let moved = copied.and_then(|is_near_end| {
             match is_near_end && self.ensure_registered(&partition, &replica_move) {

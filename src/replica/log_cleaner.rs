@@ -278,8 +278,10 @@ impl ReplicaManager {
                 let throttled = progress.add_bytes(bytes, partition);
                 if throttled > 0 {
                     self.cleaner_stats.lock().record_io(throttled);
-                    let options = self.options.current();
-                    let rate = options.config.log_cleaner_io_max_bytes_per_second;
+                    let rate = || {
+                        let options = self.options.current();
+                        options.config.log_cleaner_io_max_bytes_per_second
+                    };
                     round
                         .throttler
                         .throttle(throttled, rate, &round.tasks, is_interrupted);

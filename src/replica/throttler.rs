@@ -12,31 +12,50 @@ const SLEEP_MAX: Duration = Duration::from_millis(100);
 
 /// A limit on bytes per second that several threads share.
 pub(super) struct Throttler {
+    usage: Mutex<Usage>,
+}
+
+struct Usage {
     /// The time until which the bytes processed so far use up the allowed rate.
-    busy_until: Mutex<Instant>,
+    busy_until: Instant,
+    /// The rate from which `busy_until` results.
+    bytes_per_second: f64,
 }
 
 impl Throttler {
     pub(super) fn new() -> Self {
+        let usage = Usage {
+            busy_until: clock::now(),
+            bytes_per_second: 0.0,
+        };
         Self {
-            busy_until: Mutex::new(clock::now()),
+            usage: Mutex::new(usage),
         }
     }
 
-    /// Counts `bytes` and blocks the thread until the rate allows more, or the work is cancelled.
+    /// Counts `bytes` and blocks the thread until the rate allows more, the rate changes, or the work
+    /// is cancelled. Bytes that were counted at another rate delay nothing.
     pub(super) fn throttle(
         &self,
         bytes: u64,
-        bytes_per_second: f64,
+        current_rate: impl Fn() -> f64,
         tasks: &Tasks,
         is_cancelled: impl Fn() -> bool,
     ) {
+        let bytes_per_second = current_rate();
         let until = {
-            let mut busy_until = self.busy_until.lock();
-            *busy_until = (*busy_until).max(clock::now()) + duration_of(bytes, bytes_per_second);
-            *busy_until
+            let mut usage = self.usage.lock();
+            let start = match usage.bytes_per_second == bytes_per_second {
+                true => usage.busy_until.max(clock::now()),
+                false => clock::now(),
+            };
+            *usage = Usage {
+                busy_until: start + duration_of(bytes, bytes_per_second),
+                bytes_per_second,
+            };
+            usage.busy_until
         };
-        while !tasks.is_stopping() && !is_cancelled() {
+        while !tasks.is_stopping() && !is_cancelled() && current_rate() == bytes_per_second {
             let left = until.saturating_duration_since(clock::now());
             if left.is_zero() {
                 return;
