@@ -200,6 +200,7 @@ impl TestBroker {
             producer_ids: Default::default(),
             fetch_sessions: FetchSessionCache::new(10),
             reachability: Default::default(),
+            creation_failures: Default::default(),
         };
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 9092));
         Self {

@@ -6,7 +6,6 @@ use std::time::Duration;
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::protocol::{Message, StrBytes};
-use tracing::info;
 
 use super::context::RequestContext;
 use super::text::topic_name;
@@ -62,12 +61,7 @@ async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
         Ok(()) | Err(ErrorCode::TopicAlreadyExists) => names::is_internal_topic(&result.name),
         Err(code) => {
             let (topic, reason) = (result.name.as_str(), result.error_message.as_deref());
-            info!(
-                topic,
-                error = code.name(),
-                reason,
-                "cannot create a topic automatically"
-            );
+            ctx.broker.creation_failures.log(topic, code, reason);
             false
         }
     });

@@ -28,6 +28,7 @@ use crate::security::quota::Quotas;
 use crate::security::session::Session;
 use crate::security::tls::TlsListeners;
 
+use super::creation_failures::CreationFailures;
 use super::fetch_session::FetchSessionCache;
 use super::producer_ids::ProducerIdPool;
 use super::reachability::{self, ReachabilityHints, ip_to_string};
@@ -68,6 +69,7 @@ pub(crate) struct BrokerServices {
     pub(crate) producer_ids: ProducerIdPool,
     pub(crate) fetch_sessions: FetchSessionCache,
     pub(crate) reachability: Arc<ReachabilityHints>,
+    pub(crate) creation_failures: CreationFailures,
 }
 
 /// The address of a node, as the requesting client sees it.

@@ -8,6 +8,7 @@
 //! - `errors`: Kafka's error codes for the faults of logs and partitions.
 //! - `fetch_session`, `producer_ids`: what the broker keeps between requests.
 //! - `verification`: checks writes against their transaction. - `auto_creation`: missing topics.
+//! - `creation_failures`: logs why a missing topic cannot be created.
 //! - `text`: names and error messages in responses.
 //! - `access`: what clients may do. - `throttle`: holds up clients that exceed their quotas.
 //! - The other modules contain the handlers, one module for each family of APIs.
@@ -21,6 +22,7 @@ pub(crate) mod configs;
 mod consumer_groups;
 pub(crate) mod context;
 pub(crate) mod controller;
+mod creation_failures;
 mod elections;
 mod envelope;
 mod errors;

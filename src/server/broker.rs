@@ -114,6 +114,7 @@ impl Broker {
             transactions,
             producer_ids: Default::default(),
             reachability: Default::default(),
+            creation_failures: Default::default(),
             fetch_sessions: FetchSessionCache::new(
                 config.max_incremental_fetch_session_cache_slots,
             ),
