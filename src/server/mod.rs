@@ -9,6 +9,7 @@
 //! - `registration`: registers both roles with the active controller.
 //! - `lifecycle`: heartbeats and controlled shutdown of the broker.
 //! - `publish`: passes each new metadata image to all parts of the node.
+//! - `shared_addresses`: warns of brokers that advertise the same address.
 //! - `assignments`: reports to the controller which directory contains each replica.
 //! - `dirs`: opens the data directories at the start.
 //! - `metrics`: metrics for Prometheus.
@@ -30,4 +31,5 @@ mod parts;
 mod publish;
 mod registration;
 mod settings;
+mod shared_addresses;
 mod unsupported;

@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tracing::{error, warn};
 
 use super::parts::NodeParts;
+use super::shared_addresses::warn_of_shared_addresses;
 use crate::base::NodeId;
 use crate::config::broker::RawOptions;
 use crate::config::describe::ConfigLayers;
@@ -90,6 +91,9 @@ impl Publisher {
             .any(|resource| resource.kind == ResourceType::Broker)
         {
             self.apply_options(&published.image).await;
+        }
+        if !changes.brokers.is_empty() {
+            warn_of_shared_addresses(&published.image, self.node_id, &changes.brokers);
         }
         if let Some(broker) = &self.broker {
             self.publish_to_broker(broker, &published.image, changes)
