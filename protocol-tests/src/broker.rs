@@ -220,6 +220,11 @@ impl Broker {
         self.kind = kind;
     }
 
+    /// Runs this binary of Barnabas from the next start on.
+    pub fn use_binary(&mut self, binary: &Path) {
+        self.binary = Some(binary.to_owned());
+    }
+
     /// Gives Barnabas the settings that Apache Kafka needs, from the next start on.
     pub fn use_kafka_settings(&mut self) {
         self.has_kafka_settings = true;

@@ -75,6 +75,17 @@ impl TransactionalProducer {
         }
     }
 
+    /// Takes the place of the producer of an open transaction, in order to end it.
+    pub fn of_open_transaction(open: &TransactionState, version: TransactionVersion) -> Self {
+        Self {
+            transactional_id: open.transactional_id.clone(),
+            id: open.producer_id,
+            epoch: open.producer_epoch,
+            version,
+            sequences: HashMap::new(),
+        }
+    }
+
     /// Writes a record with the key `key` in the current transaction.
     #[track_caller]
     pub fn send(&mut self, client: &mut Connection, topic: &str, partition: i32, value: &str) {
