@@ -1,6 +1,8 @@
 //! The arguments of the tool, with the rules and errors of the parser that Kafka's tool uses
-//! (argparse4j): `--cluster-id X`, `--cluster-id=X`, `--cluster X` and `-t X` are the same.
+//! (argparse4j): `--cluster-id X`, `--cluster-id=X`, `--cluster X`, `-t X`, `-t=X` and `-tX` are the
+//! same, and `-g -t X` can be written as `-gt X`.
 
+use std::collections::VecDeque;
 use std::fmt::Write as _;
 
 /// A command of the tool.
@@ -132,13 +134,9 @@ fn parse_arguments(
         command,
         given: Vec::new(),
     };
-    let mut words = words.iter();
-    while let Some(word) = words.next() {
-        let (name, inline) = match word.split_once('=') {
-            Some((name, value)) if name.starts_with("--") => (name, Some(value)),
-            Some(_) | None => (word.as_str(), None),
-        };
-        let Some(argument) = find(command, name) else {
+    let mut words: VecDeque<String> = words.iter().cloned().collect();
+    while let Some(word) = words.pop_front() {
+        let Some((argument, inline)) = split_word(command, &word) else {
             return Err(format!("unrecognized arguments: '{word}'"));
         };
         if exclusive.contains(&argument.long) {
@@ -153,24 +151,49 @@ fn parse_arguments(
                 ));
             }
         }
+        let names = both_names(argument);
         let value = match (argument.value, inline) {
-            (None, _) => "",
-            (Some(_), Some(value)) => value,
-            (Some(_), None) => match words.next() {
-                Some(value) => value,
-                None => {
-                    let names = both_names(argument);
-                    return Err(format!("argument {names}: expected one argument"));
-                }
-            },
+            (None, Inline::Nothing) => String::new(),
+            (None, Inline::Attached(flags)) => {
+                words.push_front(format!("-{flags}"));
+                String::new()
+            }
+            (None, Inline::AfterEquals(value)) => {
+                return Err(format!(
+                    "argument {names}: ignore implicit argument '{value}'"
+                ));
+            }
+            (Some(_), Inline::Attached(value) | Inline::AfterEquals(value)) => value.to_owned(),
+            (Some(_), Inline::Nothing) => words
+                .pop_front()
+                .ok_or_else(|| format!("argument {names}: expected one argument"))?,
         };
-        call.given.push((argument.long, value.to_owned()));
+        call.given.push((argument.long, value));
     }
     let mut required = command.arguments.iter().filter(|one| one.is_required);
     match required.find(|argument| !call.has(argument.long)) {
         Some(missing) => Err(format!("argument {} is required", both_names(missing))),
         None => Ok(call),
     }
+}
+
+/// What follows the name of an argument in the same word.
+enum Inline<'a> {
+    Nothing,
+    AfterEquals(&'a str),
+    /// The rest of a word after a short name: its value, or more short names.
+    Attached(&'a str),
+}
+
+fn split_word<'a>(command: &Command, word: &'a str) -> Option<(&'static Argument, Inline<'a>)> {
+    let named = match word.split_once('=') {
+        Some((name, value)) => find(command, name).map(|it| (it, Inline::AfterEquals(value))),
+        None => find(command, word).map(|it| (it, Inline::Nothing)),
+    };
+    named.or_else(|| {
+        let (name, rest) = word.split_at_checked(2)?;
+        Some((find(command, name)?, Inline::Attached(rest)))
+    })
 }
 
 /// Finds an argument by its short or long name, or by the unique beginning of its long name.
@@ -254,6 +277,9 @@ mod tests {
             "make --config x",
             "make --config=x",
             "make -c x",
+            "make -c=x",
+            "make -cx",
+            "make -fc x",
             "make --conf y -c x -f",
         ] {
             assert_eq!(
