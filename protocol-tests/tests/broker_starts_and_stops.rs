@@ -84,9 +84,9 @@ fn a_host_name_in_listeners_is_advertised_to_clients() {
     skip_unless_barnabas!();
     let ports = (free_port(), free_port());
     let broker = StartedBroker::new(&format!(
-        "listeners=PLAINTEXT://localhost:{},OPEN://:0,CONTROLLER://localhost:{}\n\
+        "listeners=PLAINTEXT://localhost:{0},OPEN://:0,CONTROLLER://localhost:{1}\n\
          listener.security.protocol.map=PLAINTEXT:PLAINTEXT,OPEN:PLAINTEXT,CONTROLLER:PLAINTEXT\n\
-         controller.listener.names=CONTROLLER",
+         controller.listener.names=CONTROLLER\ncontroller.quorum.voters=1@localhost:{1}",
         ports.0, ports.1
     ));
     let mut client = Connection::open_to_address("127.0.0.1", ports.0);
@@ -237,7 +237,8 @@ fn a_utf16_configuration_file_from_windows_is_readable() {
     assert_eq!(broker.default_partition_count(), 4);
     let lines = broker.process.lines();
     let has = |words: &str| lines.iter().any(|line| line.contains(words));
-    assert!(has("listening on OTHER://") && !has("WARN"), "{lines:#?}");
+    assert!(has("listening on OTHER://"), "{lines:#?}");
+    assert!(!lines.iter().any(|line| is_fault(line)), "{lines:#?}");
 }
 
 /// Java reads UTF-8 as ISO 8859-1, so Apache Kafka has created a directory with such a name.
@@ -317,8 +318,7 @@ fn the_server_properties_of_apache_kafka_start_a_broker() {
     assert_advertised(&mut client, "localhost", port);
     assert_eq!(broker.default_partition_count(), 1);
     let lines = broker.process.lines();
-    let is_fault = |line: &String| line.contains("WARN") || line.contains("ERROR");
-    assert!(!lines.iter().any(is_fault), "{lines:#?}");
+    assert!(!lines.iter().any(|line| is_fault(line)), "{lines:#?}");
 }
 
 #[test]
@@ -421,6 +421,11 @@ fn assert_fails_with(output: &Output, message: &str) {
     let printed = output.all_text();
     assert_eq!(output.status.code(), Some(1), "{printed}");
     assert!(printed.contains(message), "{message} is not in:\n{printed}");
+}
+
+/// Whether a line is an error, or another warning than that of every first start.
+fn is_fault(line: &str) -> bool {
+    line.contains("ERROR") || (line.contains("WARN") && !line.contains("formatted an empty"))
 }
 
 fn start_command(config: &str) -> Command {

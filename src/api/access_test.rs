@@ -164,6 +164,7 @@ impl TestBroker {
             .await
             .unwrap();
         let common = Arc::new(NodeServices {
+            membership: crate::config::Membership::Alone,
             node_id: NODE_ID,
             cluster_id: "test".into(),
             incarnation_id: Uuid::ONE,

@@ -6,10 +6,11 @@ use std::time::Duration;
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::protocol::{Message, StrBytes};
+use tracing::warn;
 
 use super::context::RequestContext;
 use super::text::topic_name;
-use crate::config::BrokerConfig;
+use crate::config::{BrokerConfig, Membership};
 use crate::metadata::names;
 use crate::protocol::error::ErrorCode;
 
@@ -29,14 +30,10 @@ pub(super) async fn create_topics(ctx: &RequestContext, names: &[&str]) {
 
 async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
     let options = ctx.node.options.current();
-    // The brokers of a larger cluster may not all have started yet.
-    let replicas_max = match ctx.node.quorum.is_only_voter() {
-        true => ctx.image().alive_brokers().count(),
-        false => usize::MAX,
-    };
+    let is_single = is_single_broker(ctx, &options.config);
     let topics = names
         .iter()
-        .map(|name| new_topic(&options.config, replicas_max, name));
+        .map(|name| new_topic(&options.config, is_single, name));
     let request = CreateTopicsRequest::default()
         .with_topics(topics.collect())
         .with_timeout_ms(TIMEOUT_MS.into());
@@ -57,6 +54,15 @@ async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
                 .topics
         }
     };
+    for created in results.iter().filter(|result| result.error_code == 0) {
+        let topic = created.name.as_str();
+        if let Some(option) = reduced_option(&options.config, is_single, topic) {
+            warn!(
+                "{topic} has one replica, because this node is alone and {option} is not set; \
+                 reassign its partitions when brokers are added"
+            );
+        }
+    }
     results.retain(|result| match ErrorCode::check(result.error_code) {
         Ok(()) | Err(ErrorCode::TopicAlreadyExists) => names::is_internal_topic(&result.name),
         Err(code) => {
@@ -74,16 +80,28 @@ async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
     known.await.ok().map(drop)
 }
 
-/// Returns the partitions, replicas and options of a topic. If the replication factor of an internal
-/// topic is not configured, Kafka's default is reduced to `replicas_max`.
-fn new_topic(config: &BrokerConfig, replicas_max: usize, name: &str) -> CreatableTopic {
-    let replicas = |option: &str, factor: i16| {
-        let most = i16::try_from(replicas_max).unwrap_or(i16::MAX).max(1);
-        match config.given.contains_key(option) {
-            true => factor,
-            false => factor.min(most),
-        }
+/// Whether this node is alone, and nothing suggests that other brokers are about to join. Without a
+/// controller listener none can.
+fn is_single_broker(ctx: &RequestContext, config: &BrokerConfig) -> bool {
+    let expects_others =
+        config.default_replication_factor > 1 || ctx.image().brokers.sorted().len() > 1;
+    ctx.node.membership == Membership::Alone
+        && (config.endpoints.controllers.is_empty() || !expects_others)
+}
+
+/// The option with the replication factor of an internal topic, if its default is reduced to 1.
+fn reduced_option(config: &BrokerConfig, is_single: bool, topic: &str) -> Option<&'static str> {
+    let option = match topic {
+        names::GROUP_METADATA_TOPIC => "offsets.topic.replication.factor",
+        names::TRANSACTION_STATE_TOPIC => "transaction.state.log.replication.factor",
+        _ => return None,
     };
+    (is_single && !config.given.contains_key(option)).then_some(option)
+}
+
+/// Returns the partitions, replicas and options of a topic.
+fn new_topic(config: &BrokerConfig, is_single: bool, name: &str) -> CreatableTopic {
+    let is_reduced = reduced_option(config, is_single, name).is_some();
     let (num_partitions, replication_factor, configs) = match name {
         names::GROUP_METADATA_TOPIC => {
             let factor = config.offsets_topic_replication_factor;
@@ -93,21 +111,23 @@ fn new_topic(config: &BrokerConfig, replicas_max: usize, name: &str) -> Creatabl
                 ("compression.type", "producer".to_owned()),
                 ("segment.bytes", segment_bytes),
             ];
-            let factor = replicas("offsets.topic.replication.factor", factor);
             (config.offsets_topic_num_partitions, factor, configs)
         }
         names::TRANSACTION_STATE_TOPIC => {
             let factor = config.transaction_state_log_replication_factor;
-            let min_isr = config.transaction_state_log_min_isr.to_string();
+            let is_given = config.given.contains_key("transaction.state.log.min.isr");
+            let min_isr = match is_single && !is_given && (is_reduced || factor == 1) {
+                true => 1,
+                false => config.transaction_state_log_min_isr,
+            };
             let segment_bytes = config.transaction_state_log_segment_bytes.to_string();
             let configs = vec![
                 ("cleanup.policy", "compact".to_owned()),
                 ("compression.type", "uncompressed".to_owned()),
                 ("unclean.leader.election.enable", "false".to_owned()),
-                ("min.insync.replicas", min_isr),
+                ("min.insync.replicas", min_isr.to_string()),
                 ("segment.bytes", segment_bytes),
             ];
-            let factor = replicas("transaction.state.log.replication.factor", factor);
             (config.transaction_state_log_num_partitions, factor, configs)
         }
         _ => (
@@ -128,6 +148,6 @@ fn new_topic(config: &BrokerConfig, replicas_max: usize, name: &str) -> Creatabl
     CreatableTopic::default()
         .with_name(topic_name(name))
         .with_num_partitions(num_partitions)
-        .with_replication_factor(replication_factor)
+        .with_replication_factor(if is_reduced { 1 } else { replication_factor })
         .with_configs(configs.collect())
 }

@@ -20,6 +20,7 @@ use super::loggers;
 use super::serve::{Refuse, Reply};
 use super::text::{config_refusal, invalid_request, specific_error_message};
 use crate::config::alter::{self, BrokerTarget, ConfigChange, ConfigOp, ResourceKind};
+use crate::config::describe::ConfigLayers;
 use crate::config::{BrokerConfig, ConfigError, OptionValues};
 use crate::controller::configs::{DUPLICATE_CONFIG, DUPLICATE_RESOURCE};
 use crate::controller::requests::{AlterConfigs, IncrementalAlterConfigs, NamedValues};
@@ -27,6 +28,7 @@ use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::os::tasks;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::acl::{self, Operation};
+use crate::security::config_providers;
 use crate::security::session::ListenerKind;
 
 type Outcome = Result<(), Refusal>;
@@ -35,8 +37,8 @@ type Outcome = Result<(), Refusal>;
 struct Checked<T> {
     resource: Resource,
     changes: T,
-    /// The options of this broker after the change, if its own options change.
-    broker_config: Option<BrokerConfig>,
+    /// The change of broker options, if this node must check one.
+    broker_change: Option<BrokerChange>,
 }
 
 /// The type code and the name of a resource in a request.
@@ -148,6 +150,15 @@ handlers!(
     AlterConfigs
 );
 
+/// A change of the options of this broker or of all brokers.
+struct BrokerChange {
+    target: BrokerTarget,
+    /// All options of the target after the change.
+    values: OptionValues,
+    /// The configuration that results from those of the options that have no placeholder.
+    config: BrokerConfig,
+}
+
 async fn check_incremental_alter<'a>(
     ctx: &NodeContext,
     request: &'a IncrementalAlterConfigsRequest,
@@ -206,7 +217,7 @@ async fn check_resources<'a, T, U>(
         };
         outcomes.push(match checked {
             Ok(None) => Some(Ok(())),
-            Ok(Some(checked)) => match check_tls(ctx, checked.broker_config).await {
+            Ok(Some(checked)) => match check_with_files(ctx, checked.broker_change).await {
                 Ok(()) => {
                     remaining.push((checked.resource, checked.changes));
                     None
@@ -220,6 +231,42 @@ async fn check_resources<'a, T, U>(
         keys,
         outcomes,
         remaining,
+    }
+}
+
+/// Completes the checks of a change with those that read files: config providers and TLS.
+async fn check_with_files(ctx: &NodeContext, change: Option<BrokerChange>) -> Outcome {
+    let Some(BrokerChange {
+        target,
+        values,
+        mut config,
+    }) = change
+    else {
+        return Ok(());
+    };
+    let options = ctx.node.options.current();
+    let mut layers = options.layers.clone();
+    *changed_layer(&mut layers, target) = values;
+    if layers.uses_providers() {
+        let checked = tasks::spawn_blocking(move || {
+            let failures = config_providers::resolve_dynamic_options(&mut layers);
+            if let Some((_, error)) = failures.into_iter().next() {
+                return Err(error.into_invalid_request());
+            }
+            let values = changed_layer(&mut layers, target);
+            alter::check_broker(target, values, &options.layers, &options.config)
+        });
+        let checked = checked.await;
+        let checked = checked.map_err(|_| Refusal::from(ErrorCode::UnknownServerError))?;
+        config = checked.map_err(config_refusal)?;
+    }
+    check_tls(ctx, Some(config).filter(|_| target == BrokerTarget::Node)).await
+}
+
+fn changed_layer(layers: &mut ConfigLayers, target: BrokerTarget) -> &mut OptionValues {
+    match target {
+        BrokerTarget::Node => &mut layers.node.0,
+        BrokerTarget::Cluster => &mut layers.cluster.0,
     }
 }
 
@@ -247,7 +294,7 @@ fn check_changed_resource(
 ) -> Result<Option<Checked<Vec<ConfigChange>>>, Refusal> {
     check_option_names(changes)?;
     let resource = Resource::new(parse_resource_type(kind)?, name);
-    let mut broker_config = None;
+    let mut broker_change = None;
     match resource.kind {
         ResourceType::BrokerLogger => {
             authorize_logger_changes(ctx)?;
@@ -256,7 +303,7 @@ fn check_changed_resource(
             return Ok(None);
         }
         ResourceType::Broker if ctx.session.kind == ListenerKind::Broker => {
-            broker_config = check_broker_options(ctx, name, |own| {
+            broker_change = check_broker_options(ctx, name, |own| {
                 let changes = to_config_changes(ResourceKind::Broker, changes)?;
                 alter::apply_changes(ResourceKind::Broker, own, &changes)
             })?;
@@ -277,7 +324,7 @@ fn check_changed_resource(
     Ok(Some(Checked {
         resource,
         changes,
-        broker_config,
+        broker_change,
     }))
 }
 
@@ -293,11 +340,11 @@ fn check_replaced_resource(
     }
     let all = alter::replacement_values(&options).map_err(config_refusal)?;
     let resource = Resource::new(parse_resource_type(kind)?, name);
-    let mut broker_config = None;
+    let mut broker_change = None;
     match resource.kind {
         ResourceType::BrokerLogger => return Err(unknown_resource_type(kind)),
         ResourceType::Broker if ctx.session.kind == ListenerKind::Broker => {
-            broker_config = check_broker_options(ctx, name, |_| Ok(all))?;
+            broker_change = check_broker_options(ctx, name, |_| Ok(all))?;
         }
         ResourceType::Broker
         | ResourceType::Topic
@@ -308,7 +355,7 @@ fn check_replaced_resource(
     Ok(Checked {
         resource,
         changes: options,
-        broker_config,
+        broker_change,
     })
 }
 
@@ -371,13 +418,13 @@ fn to_config_changes(
     changes.collect()
 }
 
-/// Checks changed dynamic options of this broker, or of all brokers if `name` is empty. Returns the
-/// options of this broker after a change of its own.
+/// Checks changed dynamic options of this broker, or of all brokers if `name` is empty, as far as
+/// that needs no file.
 fn check_broker_options(
     ctx: &NodeContext,
     name: &str,
     change: impl FnOnce(&OptionValues) -> Result<OptionValues, ConfigError>,
-) -> Result<Option<BrokerConfig>, Refusal> {
+) -> Result<Option<BrokerChange>, Refusal> {
     let options = ctx.node.options.current();
     let (target, own) = if name.is_empty() {
         (BrokerTarget::Cluster, &options.layers.cluster)
@@ -385,10 +432,14 @@ fn check_broker_options(
         ctx.check_own_id(name, "Node", |own| format!("broker id, expected {own},"))?;
         (BrokerTarget::Node, &options.layers.node)
     };
-    let after = change(&own.0).map_err(config_refusal)?;
-    let config = alter::check_broker(target, &after, &options.layers, &options.config);
-    let config = config.map_err(config_refusal)?;
-    Ok(Some(config).filter(|_| target == BrokerTarget::Node))
+    let values = change(&own.0).map_err(config_refusal)?;
+    let plain = alter::without_placeholders(&values);
+    let config = alter::check_broker(target, &plain, &options.layers, &options.config);
+    Ok(Some(BrokerChange {
+        target,
+        values,
+        config: config.map_err(config_refusal)?,
+    }))
 }
 
 fn parse_resource_type(kind: i8) -> Result<ResourceType, Refusal> {

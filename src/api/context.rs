@@ -11,6 +11,7 @@ use tokio::sync::watch;
 
 use crate::base::{NodeId, Uuid};
 use crate::client::ControllerChannel;
+use crate::config::Membership;
 use crate::config::options::Options;
 use crate::coordinator::group::GroupMachine;
 use crate::coordinator::group::requests::Client;
@@ -44,6 +45,7 @@ pub(crate) struct NodeServices {
     pub(crate) cluster_id: String,
     /// The id of this process.
     pub(crate) incarnation_id: Uuid,
+    pub(crate) membership: Membership,
     pub(crate) options: Arc<Options>,
     pub(crate) tls: TlsListeners,
     /// The listeners of this node whose advertised address has no host.

@@ -1,17 +1,18 @@
 //! The options of a node at its start, from the file, the environment and the command line.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
 
-use regex_lite::Regex;
 use tracing::{info, warn};
 
 use super::StartArgs;
 use crate::config::origin::{self, DirectoryState, Origin, Setting};
-use crate::config::properties::{self, Provider};
-use crate::config::{BrokerConfig, OptionValues, encoding};
+use crate::config::properties::{self, DEFAULT_DATA_DIR};
+use crate::config::{BrokerConfig, ConfigError, OptionValues, broker, encoding, foreign};
 use crate::os::disk::Disk;
+use crate::security::config_providers::Providers;
 
 /// The file that every formatted data directory contains.
 const META_PROPERTIES: &str = "meta.properties";
@@ -36,28 +37,28 @@ const METRICS_HINT: &str = "there is no JMX; --metrics serves metrics to Prometh
 /// Reads and checks all options. Logs warnings about options that are unknown or probably mistaken.
 pub(super) fn load_config(start: &StartArgs) -> Result<BrokerConfig, String> {
     let mut settings = collect_settings(start)?;
-    replace_placeholders(&mut settings);
+    replace_placeholders(&mut settings)
+        .map_err(|error| origin::explain_error(&error, &settings))?;
     settings.extend(origin::derive_listeners(&settings));
     for message in origin::choose_directories(&mut settings, &directory_presence) {
         warn!("{message}");
     }
     let pair = |one: &Setting| (one.name.clone(), one.value.clone());
     let mut pairs: Vec<(String, String)> = settings.iter().map(pair).collect();
+    let implied = broker::implied_options(&pairs);
     if start.config.is_none() {
         pairs = properties::with_single_node_defaults(&pairs);
+        keep_default_directory(&mut pairs);
     }
-    let (config, warnings) = BrokerConfig::from_properties(&pairs)
-        .map_err(|error| origin::explain_error(&error, &settings))?;
+    let explain = |error| origin::explain_error(&error, &settings);
+    let (mut config, warnings) = BrokerConfig::from_properties(&pairs).map_err(explain)?;
+    config.check_foreign_options().map_err(explain)?;
+    config.implied = implied;
+    config.cluster_id_variable = std::env::var("CLUSTER_ID").ok();
     for remark in origin::value_warnings(&settings) {
         warn!("{remark}");
     }
-    if !warnings.unknown.is_empty() {
-        let unknown = warnings.unknown.iter();
-        let names: Vec<String> = unknown
-            .map(|name| origin::describe_unknown_option(name, &settings))
-            .collect();
-        warn!("unknown options, ignored: {}", names.join(", "));
-    }
+    warn_of_unknown_options(&warnings.unknown, &settings);
     for (reason, names) in &warnings.without_effect {
         info!(
             "options without effect, because {reason}: {}",
@@ -67,10 +68,41 @@ pub(super) fn load_config(start: &StartArgs) -> Result<BrokerConfig, String> {
     Ok(config)
 }
 
+/// Earlier releases ignored `log.dir` on a node without a file. Data that such a node has stored in
+/// the default directory stays in use.
+fn keep_default_directory(pairs: &mut Vec<(String, String)>) {
+    let given = properties::last_values(pairs);
+    let is_formatted = |dir: &str| directory_presence(dir) == DirectoryState::Formatted;
+    if let (Some(dir), None) = (given.get("log.dir"), given.get("log.dirs"))
+        && !is_formatted(dir)
+        && is_formatted(DEFAULT_DATA_DIR)
+    {
+        warn!("log.dir is ignored: {dir} is empty and {DEFAULT_DATA_DIR} has data; set log.dirs");
+        pairs.push(("log.dirs".to_owned(), DEFAULT_DATA_DIR.to_owned()));
+    }
+}
+
+/// Logs one line for all unknown options, and one for each consequence of those of other set-ups.
+fn warn_of_unknown_options(unknown: &[String], settings: &[Setting]) {
+    let mut by_consequence: BTreeMap<Option<&str>, Vec<String>> = BTreeMap::new();
+    for name in unknown {
+        let names = by_consequence.entry(foreign::consequence_of_ignoring(name));
+        let described = origin::describe_unknown_option(name, settings);
+        names.or_default().push(described);
+    }
+    for (consequence, names) in by_consequence {
+        let names = names.join(", ");
+        match consequence {
+            Some(consequence) => warn!("ignoring {names}: {consequence}"),
+            None => warn!("unknown options, ignored: {names}"),
+        }
+    }
+}
+
 /// Reads and checks the options of a properties file alone.
 pub(super) fn load_file(path: &Path) -> Result<BrokerConfig, String> {
     let mut settings = read_file(path)?;
-    replace_placeholders(&mut settings);
+    replace_placeholders(&mut settings).map_err(|error| error.to_string())?;
     let pairs = settings.into_iter().map(|one| (one.name, one.value));
     let config = BrokerConfig::from_properties(&pairs.collect::<Vec<_>>());
     config
@@ -97,8 +129,7 @@ fn collect_settings(start: &StartArgs) -> Result<Vec<Setting>, String> {
         Some(path) => read_file(path)?,
         None => Vec::new(),
     };
-    for (name, value) in std::env::vars_os() {
-        let (name, value) = (decode_variable(name), decode_variable(value));
+    for (name, value) in variables() {
         if let Some((_, why)) = JVM_VARIABLES.iter().find(|(known, _)| *known == name) {
             if !value.is_empty() {
                 info!("{name} has no effect: {why}");
@@ -125,6 +156,14 @@ fn collect_settings(start: &StartArgs) -> Result<Vec<Setting>, String> {
     Ok(settings)
 }
 
+/// All environment variables. If two set the same option, the later one applies.
+pub(super) fn variables() -> Vec<(String, String)> {
+    let decode = |(name, value)| (decode_variable(name), decode_variable(value));
+    let mut variables: Vec<_> = std::env::vars_os().map(decode).collect();
+    variables.sort_by_key(|(name, _)| properties::takes_precedence(name));
+    variables
+}
+
 /// Decodes the value of an environment variable like the text of a file.
 fn decode_variable(value: OsString) -> String {
     match value.into_string() {
@@ -146,114 +185,22 @@ fn directory_presence(directory: &str) -> DirectoryState {
 }
 
 /// Replaces each `${provider:key}` with the value from that provider in `config.providers`.
-fn replace_placeholders(settings: &mut [Setting]) {
+fn replace_placeholders(settings: &mut [Setting]) -> Result<(), ConfigError> {
     let all: OptionValues = settings
         .iter()
         .map(|one| (one.name.clone(), one.value.clone()))
         .collect();
-    let providers = properties::config_providers(&all);
-    if providers.is_empty() {
-        return;
-    }
-    let look_up = |name: &str, path: &str, key: &str| {
-        let (_, provider) = providers.iter().find(|(known, _)| known == name)?;
-        let limit =
-            |parameter: &str| all.get(&format!("config.providers.{name}.param.{parameter}"));
-        match provider {
-            Provider::Environment => {
-                let pattern =
-                    limit("allowlist.pattern").map(|text| Regex::new(&format!("^(?:{text})$")));
-                // An invalid pattern allows no variable.
-                let allowed = pattern.is_none_or(|read| read.is_ok_and(|one| one.is_match(key)));
-                allowed.then(|| std::env::var(key).ok())?
-            }
-            Provider::File if is_path_allowed(path, limit("allowed.paths")) => {
-                let text = encoding::decode(&Disk.read(Path::new(path)).ok()?);
-                let found = properties::parse(&text.text).ok()?;
-                let last = found.into_iter().rev().find(|one| one.name == key)?;
-                Some(last.value)
-            }
-            Provider::Directory
-                if is_path_allowed(path, limit("allowed.paths")) && !key.contains('/') =>
-            {
-                let bytes = Disk.read(&Path::new(path).join(key)).ok()?;
-                Some(encoding::decode(&bytes).text)
-            }
-            Provider::File | Provider::Directory => None,
-        }
-    };
+    let providers = Providers::declared_in(&all)?;
     for setting in settings {
-        let value = properties::replace_placeholders(&setting.value, &look_up);
-        if value != setting.value && !setting.name.starts_with("config.providers") {
+        // A value that a later setting replaces may name a file that does not exist here.
+        if all.get(&setting.name) != Some(&setting.value) {
+            continue;
+        }
+        let value = providers.resolve(&setting.name, &setting.value)?;
+        if value != setting.value {
             setting.value = value;
             setting.java_value = None;
         }
     }
-}
-
-/// Whether `path` is inside one of the allowed directories. Without a list, every path is allowed.
-fn is_path_allowed(path: &str, allowed_dirs: Option<&String>) -> bool {
-    let canonical = |path: &str| Disk.canonical(Path::new(path)).ok();
-    let Some(list) = allowed_dirs else {
-        return true;
-    };
-    let Some(path) = canonical(path) else {
-        return false;
-    };
-    list.split(',')
-        .filter_map(|root| canonical(root.trim()))
-        .any(|root| path.starts_with(root))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::os::disk::TempDir;
-
-    fn replace_in_value(providers: &str, value: &str) -> String {
-        let mut settings: Vec<Setting> = properties::parse_pairs(providers)
-            .into_iter()
-            .chain([("broker.rack".to_owned(), value.to_owned())])
-            .map(|(name, value)| Setting {
-                name,
-                value,
-                java_value: None,
-                origin: Origin::CommandLine,
-            })
-            .collect();
-        replace_placeholders(&mut settings);
-        settings.pop().unwrap().value
-    }
-
-    #[test]
-    fn config_providers_replace_only_placeholders_they_may_read() {
-        let scratch = TempDir::new();
-        let folder = scratch.path().to_str().unwrap();
-        let secrets = scratch.path().join("secrets");
-        Disk.write_atomically(&secrets, b"a=1\na=two\n").unwrap();
-        let class = "org.apache.kafka.common.config.provider.";
-        let providers = format!(
-            "config.providers=env,file,dir\nconfig.providers.env.class={class}EnvVarConfigProvider\n\
-             config.providers.file.class={class}FileConfigProvider\n\
-             config.providers.dir.class={class}DirectoryConfigProvider\n"
-        );
-        let in_variable = "${env:PATH}";
-        assert_eq!(
-            replace_in_value(&providers, in_variable),
-            std::env::var("PATH").unwrap()
-        );
-        let in_file = format!("x-${{file:{folder}/secrets:a}}");
-        assert_eq!(replace_in_value(&providers, &in_file), "x-two");
-        assert_eq!(
-            replace_in_value(&providers, &format!("${{dir:{folder}:secrets}}")),
-            "a=1\na=two\n"
-        );
-        assert_eq!(replace_in_value("", &in_file), in_file);
-        let limited = format!(
-            "{providers}config.providers.file.param.allowed.paths=/no/such\n\
-             config.providers.env.param.allowlist.pattern=K8S_.*\n"
-        );
-        assert_eq!(replace_in_value(&limited, &in_file), in_file);
-        assert_eq!(replace_in_value(&limited, in_variable), in_variable);
-    }
+    Ok(())
 }

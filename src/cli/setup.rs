@@ -28,11 +28,9 @@ pub(super) struct SetupArgs {
 /// Writes `server.properties` to the final directory.
 pub(super) fn write_configuration(args: &SetupArgs) -> Result<(), String> {
     let mounted = read_if_present(&args.mounted_configs_dir)?;
-    let options: Vec<(String, String)> = std::env::vars_os()
-        .filter_map(|(name, value)| {
-            let option = properties::option_of_variable(name.to_str()?)?;
-            Some((option, value.to_string_lossy().into_owned()))
-        })
+    let options: Vec<(String, String)> = super::settings::variables()
+        .into_iter()
+        .filter_map(|(name, value)| Some((properties::option_of_variable(&name)?, value)))
         .collect();
     // A set of variables without the roles of the node adds to the default configuration. Kafka's
     // image would stop, because the option is missing.

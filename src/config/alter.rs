@@ -10,6 +10,7 @@ use super::describe::{self, ConfigLayers};
 use super::error::ConfigError;
 use super::group::GROUP_KEYS;
 use super::key::{self, ConfigKey, ConfigType, UpdateMode};
+use super::properties;
 use super::quota::DYNAMIC_ONLY_KEYS;
 use super::topic::{self, TOPIC_KEYS};
 use super::value::{self, OptionType};
@@ -294,6 +295,16 @@ pub(crate) fn check_broker(
     check_dynamic_limits(current, &next)
         .map_err(|error| wrap_dynamic_error(&error).into_invalid_request())?;
     Ok(next)
+}
+
+/// The options that can be checked without config providers, which need the files of a broker.
+pub(crate) fn without_placeholders(values: &OptionValues) -> OptionValues {
+    let mut plain = values.clone();
+    plain.retain(|name, value| {
+        let is_dynamic = describe::find_definition(name).is_some_and(ConfigKey::is_dynamic);
+        !is_dynamic || properties::placeholder_providers(value).is_empty()
+    });
+    plain
 }
 
 fn check_broker_names(target: BrokerTarget, new_values: &OptionValues) -> Result<(), ConfigError> {

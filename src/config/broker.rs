@@ -24,6 +24,24 @@ pub(crate) struct Roles {
     pub(crate) controller: bool,
 }
 
+/// The place of a node in its cluster, which its start decides from its options and directories.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Membership {
+    /// A broker that is the only voter. Only such a node gets the conveniences of a single node.
+    Alone,
+    /// The only voter, whose brokers are other nodes.
+    OnlyController,
+    /// One of several voters, or a broker whose controllers are other nodes.
+    Member,
+}
+
+impl Membership {
+    /// Whether no other node votes.
+    pub(crate) fn is_only_voter(self) -> bool {
+        self != Self::Member
+    }
+}
+
 /// The texts of options as they were set. Debug output hides the values, which can be secrets.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub(crate) struct RawOptions(pub(crate) OptionValues);
@@ -66,7 +84,9 @@ impl BrokerConfig {
     ) -> Result<(Self, Warnings), ConfigError> {
         let given = add_node_defaults(properties::last_values(properties));
         let warnings = find_warnings(&given);
-        Ok((Self::from_values(given)?, warnings))
+        let mut config = Self::from_values(given)?;
+        config.implied = implied_options(properties);
+        Ok((config, warnings))
     }
 
     /// Parses options that already include the defaults of a node.
@@ -167,14 +187,6 @@ impl BrokerConfig {
             .unwrap_or_else(|| i64::from(self.log_roll_jitter_hours) * HOUR_MS)
     }
 
-    /// Whether the cluster has a controller on another node. One bootstrap server of a controller
-    /// may be its own address, as in Kafka's default file.
-    pub(crate) fn names_other_controllers(&self) -> bool {
-        !self.roles.controller
-            || self.voters.iter().any(|voter| voter.id != self.node_id)
-            || (self.voters.is_empty() && self.controller_quorum_bootstrap_servers.len() > 1)
-    }
-
     /// The hosts and ports in `controller.quorum.bootstrap.servers`.
     pub(crate) fn bootstrap_controllers(&self) -> impl Iterator<Item = (&str, u16)> {
         self.controller_quorum_bootstrap_servers
@@ -229,6 +241,22 @@ impl BrokerConfig {
         let given = self.given.get("allow.everyone.if.no.acl.found");
         given.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
     }
+}
+
+/// Which of the options that identify a node and its data are not among `properties`.
+pub(crate) fn implied_options(properties: &[(String, String)]) -> Vec<&'static str> {
+    let options: [&[&str]; 3] = [
+        &["node.id", "broker.id"],
+        &["process.roles"],
+        &["log.dirs", "log.dir"],
+    ];
+    let is_set = |names: &[&str]| {
+        properties
+            .iter()
+            .any(|(it, _)| names.contains(&it.as_str()))
+    };
+    let unset = options.into_iter().filter(|names| !is_set(names));
+    unset.map(|names| names[0]).collect()
 }
 
 /// Adds the options that a node needs. `node.id` and `broker.id` replace each other. Without id or
@@ -392,7 +420,7 @@ const MECHANISM_OPTIONS: &[&str] = &[
 
 /// Whether an option outside of the table belongs to the authorizer or to config providers, or comes
 /// from a variable with which the images of Kafka find key stores and passwords.
-fn is_known_outside_table(name: &str) -> bool {
+pub(super) fn is_known_outside_table(name: &str) -> bool {
     let whole = [
         "ssl.keystore.filename",
         "ssl.keystore.credentials",

@@ -39,5 +39,9 @@ node_keys! {
         voters: Vec<Voter>,
         /// The parsed addresses of all listeners.
         endpoints: Endpoints,
+        /// Which of `node.id`, `process.roles` and `log.dirs` the operator has left to a default.
+        implied: Vec<&'static str>,
+        /// The value of the variable `CLUSTER_ID` at the start.
+        cluster_id_variable: Option<String>,
     };
 }

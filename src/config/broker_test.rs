@@ -97,9 +97,7 @@ fn the_default_options_are_those_of_the_official_image() {
         super::listeners::print_endpoints(&config.endpoints.advertised),
         "PLAINTEXT://localhost:9092"
     );
-    assert_eq!(config.offsets_topic_replication_factor, 1);
-    assert_eq!(config.transaction_state_log_min_isr, 1);
-    assert_eq!(config.share_coordinator_state_topic_min_isr, 1);
+    assert_eq!(config.offsets_topic_replication_factor, 3);
     assert_eq!(warnings, super::Warnings::default());
 }
 

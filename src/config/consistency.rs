@@ -65,8 +65,8 @@ impl BrokerConfig {
         )
     }
 
-    /// Checks the options that name the controllers. A node that is both broker and controller
-    /// needs none, because it forms a quorum of its own; Kafka requires them.
+    /// Checks the options that name the controllers. A node that is both broker and controller may
+    /// lack them if it is alone, which only its start can decide; Kafka requires them.
     fn check_quorum(&self) -> Result<(), ConfigError> {
         let alone = self.roles.broker && self.roles.controller;
         if self.has_no_quorum() && !alone {

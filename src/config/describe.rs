@@ -81,6 +81,12 @@ impl ConfigLayers {
         merged
     }
 
+    /// Whether the options that were set at run time declare or use config providers.
+    pub(crate) fn uses_providers(&self) -> bool {
+        let mut options = self.cluster.iter().chain(self.node.iter());
+        options.any(|(name, value)| name == "config.providers" || value.contains("${"))
+    }
+
     /// The configuration that results from all layers.
     pub(crate) fn to_config(&self) -> Result<BrokerConfig, ConfigError> {
         BrokerConfig::from_values(self.merged())

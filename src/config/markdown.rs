@@ -17,11 +17,13 @@ set in several of them, the last one applies:
 
 1. the file that `--config` names, in the format of Kafka's `server.properties`
 2. environment variables that begin with `KAFKA_`, as in Kafka's own images: `KAFKA_LOG_DIRS` sets
-   `log.dirs`. `_` stands for a dot, `__` for an underscore, `___` for a dash.
+   `log.dirs`. `_` stands for a dot, `__` for an underscore, `___` for a dash. Bitnami's
+   `KAFKA_CFG_LOG_DIRS` does the same, and takes precedence.
 3. `--override name=value` on the command line
 
 Without `--config`, a node listens on `localhost:9092` and keeps its data in `./barnabas-data`, unless
-a variable or `--override` sets these options.
+a variable or `--override` sets these options. With a file, its data is in `/tmp/kafka-logs` by default.
+A [member of a cluster](clusters.md#wrong-options) formats no directory without `log.dirs` and `node.id`.
 
 `kafka-configs` changes options while the node runs. Such a change is stored with the metadata and
 takes precedence over all three. The mode of an option says what can be changed:
@@ -33,13 +35,33 @@ takes precedence over all three. The mode of an option says what can be changed:
 | cluster-wide | for one broker, or with `--entity-default` for all |
 | any time | for one topic, group, client or address |
 
-With the prefix `listener.name.NAME.` an option applies to one listener. `${env:NAME}`,
-`${file:PATH:NAME}` and `${directory:PATH:NAME}` are replaced if `config.providers` names Kafka's
-providers for them.
+With the prefix `listener.name.NAME.` an option applies to one listener.
 
-The file may be in UTF-8, UTF-16 or ISO 8859-1, with the line ends of any system. Unknown options are
-ignored, as in Kafka; a warning at the start names them. Options without effect are accepted and
-shown, so that existing files work; their description gives the reason.
+The file may be in UTF-8, UTF-16 or ISO 8859-1, with the line ends of any system. Options without effect
+are accepted and shown, so that existing files work; their description gives the reason.
+
+## Placeholders
+
+`${env:NAME}`, `${file:PATH:NAME}` and `${directory:PATH:NAME}` are replaced if `config.providers` names
+Kafka's providers for them. Another provider class, or a file that cannot be read, prevents the start.
+A placeholder without a value stays, with a warning. No directory is formatted while its path or
+`cluster.id` contains `${...}` or `$NAME`, or begins with `~`.
+
+Options that `kafka-configs` sets may have placeholders too, and may declare their providers. Such a
+provider fills only passwords, numbers and choices, because clients could read any other text back.
+The `allowed.paths` and `allowlist.pattern` of the node's file also limit it.
+
+## Unknown options
+
+A warning at the start names unknown options, which are ignored as in Kafka. A name that differs from
+one of these options in a letter or two prevents the start, unless that option is set as well:
+
+| refused | misspelled option |
+|---|---|
+| always | `listeners`, `listener.security.protocol.map`, `controller.listener.names`, `ssl.client.auth`, `authorizer.class.name` |
+| in a cluster, and before a directory is formatted | `log.dirs`, `log.dir`, `metadata.log.dir`, `auto.format.enable` |
+| if a node would otherwise be alone, unless it has run alone before | `controller.quorum.voters`, `controller.quorum.bootstrap.servers`, `process.roles` |
+| in a cluster | replication factors, minimum ISRs, retention times, `log.cleanup.policy` |
 ";
 
 /// Returns the reference, with a table for each section of broker options and each other kind.
@@ -117,6 +139,8 @@ fn broker_sections() -> impl Iterator<Item = (&'static str, &'static [ConfigKey]
 
 fn table_row(key: &ConfigKey) -> String {
     let default = match key.default {
+        // Kafka requires these two, and their descriptions name the defaults that apply here.
+        DefaultValue::Required if ["node.id", "process.roles"].contains(&key.name) => "(see text)",
         DefaultValue::Required => "(required)",
         DefaultValue::Null => "(none)",
         DefaultValue::Text("") => "(empty)",
@@ -153,7 +177,7 @@ mod tests {
             .lines()
             .filter(|line| line.starts_with("| `"))
             .collect();
-        assert_eq!(rows.len(), 392);
+        assert_eq!(rows.len(), 393);
         for row in rows {
             assert_eq!(row.matches('|').count(), 7, "{row}");
         }

@@ -6,6 +6,8 @@
 //! - [`properties`]: the format of `server.properties`, the `KAFKA_*` variables, and the defaults
 //!   of a single node
 //! - [`origin`]: records the line or variable that sets an option, for warnings and errors
+//! - [`spelling`]: finds the option that an unknown name was meant to be
+//! - [`foreign`]: the options of brokers with ZooKeeper, and the variables of Bitnami's image
 //! - [`broker_keys`], [`topic`], [`group`], [`client_metrics`], [`quota`]: the tables of options
 //! - [`broker`]: values that follow from several options of a broker
 //! - [`consistency`]: conditions among several options, without which a node does not start
@@ -33,6 +35,7 @@ pub(crate) mod describe;
 mod describe_test;
 pub(crate) mod encoding;
 pub(crate) mod error;
+pub(crate) mod foreign;
 pub(crate) mod group;
 pub(crate) mod key;
 pub(crate) mod listeners;
@@ -44,6 +47,7 @@ pub(crate) mod origin;
 mod origin_test;
 pub(crate) mod properties;
 pub(crate) mod quota;
+pub(crate) mod spelling;
 #[cfg(test)]
 mod table_test;
 pub(crate) mod tls;
@@ -57,7 +61,7 @@ use std::collections::BTreeMap;
     reason = "re-exports for callers outside of this module"
 )]
 pub(crate) use self::{
-    broker::{RawOptions, Roles, Voter, Warnings},
+    broker::{Membership, RawOptions, Roles, Voter, Warnings},
     broker_keys::BrokerConfig,
     client_metrics::ClientMetricsConfig,
     error::{ConfigError, ErrorKind},

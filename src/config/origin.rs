@@ -6,9 +6,10 @@ use std::sync::Arc;
 use super::broker;
 use super::encoding::DecodedText;
 use super::error::ConfigError;
-use super::key::{ConfigKey, ConfigType};
+use super::key::ConfigType;
 use super::listeners::{self, Endpoint};
 use super::properties::{self, MalformedEscape};
+use super::spelling;
 use super::value::{parse_list, trim_like_java};
 
 /// The place that sets an option.
@@ -82,9 +83,7 @@ pub(crate) fn setting_from_variable(
 pub(crate) fn option_of_lower_case_variable(variable: &str) -> Option<&'static str> {
     let (prefix, rest) = variable.split_once('_')?;
     let lower = prefix != "KAFKA" && prefix.eq_ignore_ascii_case("KAFKA");
-    find_similar_option(rest)
-        .filter(|_| lower)
-        .map(|key| key.name)
+    lower.then(|| find_similar_option(rest))?
 }
 
 /// The last setting of an option, which is the effective one.
@@ -180,6 +179,21 @@ fn unquoted_path(text: &str) -> &str {
     path.trim_matches(['"', '\''])
 }
 
+/// Describes the part of a path or id that was meant to be replaced by a shell or a config provider.
+pub(crate) fn unexpanded_part(value: &str) -> Option<&'static str> {
+    if value.contains("${") {
+        return Some(UNRESOLVED_PLACEHOLDER);
+    }
+    if value.starts_with('~') {
+        return Some("~ is not replaced by the home directory");
+    }
+    let has_variable = value.split('/').any(|part| part.starts_with('$'));
+    has_variable.then_some("$ does not insert an environment variable")
+}
+
+const UNRESOLVED_PLACEHOLDER: &str =
+    "${...} is not replaced, because no provider in config.providers has a value for it";
+
 /// The text of an error, with the places that set the named options and hints at mistakes.
 pub(crate) fn explain_error(error: &ConfigError, settings: &[Setting]) -> String {
     let mut text = error.message.clone();
@@ -213,6 +227,17 @@ pub(crate) fn explain_error(error: &ConfigError, settings: &[Setting]) -> String
             "no Java class can be loaded: remove the option to start without the class".to_owned(),
         );
     }
+    // The error may follow from a misspelled option, of which no warning has been logged yet.
+    for setting in settings {
+        let name = &setting.name;
+        let is_unknown =
+            broker::find_option(name).is_none() && !broker::is_known_outside_table(name);
+        let meant = is_unknown.then(|| spelling::resembled_option(name));
+        if meant.flatten().is_some() {
+            let described = describe_unknown_option(name, settings);
+            notes.push(format!("unknown option {described}"));
+        }
+    }
     if !notes.is_empty() {
         text = format!("{} ({})", text.trim_end_matches('.'), notes.join("; "));
     }
@@ -235,8 +260,12 @@ fn contains_name(message: &str, name: &str) -> bool {
 pub(crate) fn value_warnings(settings: &[Setting]) -> Vec<String> {
     let remark = |setting: &Setting| {
         let key = broker::find_option(&setting.name)?;
-        let plain = key.kind != ConfigType::Password && !DIRECTORY_OPTIONS.contains(&key.name);
-        let odd = suspicious_part(&setting.value).filter(|_| plain)?;
+        let odd = match key.kind == ConfigType::Password {
+            true if properties::placeholder_providers(&setting.value).is_empty() => return None,
+            true => UNRESOLVED_PLACEHOLDER.to_owned(),
+            false if DIRECTORY_OPTIONS.contains(&key.name) => return None,
+            false => suspicious_part(&setting.value)?,
+        };
         Some(format!("{} ({}): {odd}", setting.name, setting.origin))
     };
     settings.iter().filter_map(remark).collect()
@@ -253,11 +282,7 @@ fn suspicious_part(value: &str) -> Option<String> {
         return Some("the comment belongs to the value: it needs a line of its own".to_owned());
     }
     if text.contains("${") {
-        return Some(
-            "${...} is not replaced, because no provider in config.providers has a value \
-                     for it"
-                .into(),
-        );
+        return Some(UNRESOLVED_PLACEHOLDER.to_owned());
     }
     let strange = text.chars().find(|c| LOOKALIKE_CHARACTERS.contains(c))?;
     Some(format!(
@@ -278,7 +303,7 @@ pub(crate) fn describe_unknown_option(name: &str, settings: &[Setting]) -> Strin
     let place = last_setting(settings, name).map(|setting| setting.origin.to_string());
     let notes: Vec<String> = place
         .into_iter()
-        .chain(find_similar_option(name).map(|key| format!("did you mean {}?", key.name)))
+        .chain(find_similar_option(name).map(|key| format!("did you mean {key}?")))
         .collect();
     let name: String = name.chars().flat_map(char::escape_debug).collect();
     match notes.is_empty() {
@@ -287,22 +312,11 @@ pub(crate) fn describe_unknown_option(name: &str, settings: &[Setting]) -> Strin
     }
 }
 
-/// Finds the option whose name differs only in case and separators, or that replaced this one.
-fn find_similar_option(name: &str) -> Option<&'static ConfigKey> {
+/// Finds the option that this one resembles, or that replaced it.
+fn find_similar_option(name: &str) -> Option<&'static str> {
     let replaced = REPLACED_OPTIONS.iter().find(|(old, _)| *old == name);
-    if let Some((_, new)) = replaced {
-        return broker::find_option(new);
-    }
-    let part = |c: char| match c {
-        '_' | '-' | '/' | ' ' => Some('.'),
-        c if c == '.' || c.is_ascii_alphanumeric() => Some(c.to_ascii_lowercase()),
-        _ => None,
-    };
-    let plain: String = name.chars().filter_map(part).collect();
-    // KAFKA_CFG_ is the prefix of another vendor's image.
-    let plain = plain.strip_prefix("cfg.").unwrap_or(&plain);
-    let plain = plain.strip_prefix("kafka.").unwrap_or(plain);
-    broker::find_option(plain)
+    let replacement = replaced.map(|(_, new)| *new);
+    replacement.or_else(|| spelling::resembled_option(name))
 }
 
 /// Removed options of Kafka and their replacements.

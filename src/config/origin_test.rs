@@ -104,7 +104,7 @@ fn unknown_options_are_named_with_a_similar_known_one() {
     let settings = [
         file("no.such.key=1\nNum.Partitions=2\n\u{a0}log.dirs=/x\nadvertised.host.name=a"),
         vec![
-            variable("KAFKA_CFG_NODE_ID", "1"),
+            variable("KAFKA_NODE_IDS", "1"),
             variable("KAFKA_LOG__DIRS", "/y"),
         ],
     ]
@@ -120,7 +120,7 @@ fn unknown_options_are_named_with_a_similar_known_one() {
             "Num.Partitions (line 2 of f, did you mean num.partitions?)",
             "\\u{a0}log.dirs (line 3 of f, did you mean log.dirs?)",
             "advertised.host.name (line 4 of f, did you mean advertised.listeners?)",
-            "cfg.node.id (KAFKA_CFG_NODE_ID, did you mean node.id?)",
+            "node.ids (KAFKA_NODE_IDS, did you mean node.id?)",
             "log_dirs (KAFKA_LOG__DIRS, did you mean log.dirs?)",
         ]
     );

@@ -1,8 +1,8 @@
 //! The sources of options: `server.properties` in the format of `java.util.Properties`, the
-//! `KAFKA_*` variables of the official image, the defaults of a single node, and config providers.
+//! `KAFKA_*` variables of the official image, the defaults of a single node, and placeholders.
 
 use super::OptionValues;
-use super::value::parse_list;
+use super::foreign::{self, BITNAMI_PREFIX};
 
 /// One entry of a properties file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,40 +50,12 @@ pub(crate) fn last_values(properties: &[(String, String)]) -> OptionValues {
     properties.iter().cloned().collect()
 }
 
-/// A kind of config provider, which resolves `${...}` placeholders (KIP-297, KIP-421, KIP-887).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Provider {
-    /// Environment variables.
-    Environment,
-    /// The properties of a file.
-    File,
-    /// The files of a directory.
-    Directory,
-}
-
-/// The names and kinds of the providers in `config.providers`. Providers of unknown classes are
-/// left out, so their placeholders stay unchanged.
-pub(crate) fn config_providers(given: &OptionValues) -> Vec<(String, Provider)> {
-    let names = parse_list(given.get("config.providers").map_or("", String::as_str));
-    let kind = |name: String| {
-        let class = given.get(&format!("config.providers.{name}.class"))?;
-        let provider = match class.trim().rsplit('.').next()? {
-            "EnvVarConfigProvider" => Provider::Environment,
-            "FileConfigProvider" => Provider::File,
-            "DirectoryConfigProvider" => Provider::Directory,
-            _ => return None,
-        };
-        Some((name, provider))
-    };
-    names.into_iter().filter_map(kind).collect()
-}
-
 /// Replaces every `${provider:path:key}` and `${provider:key}` with the result of `look_up` for the
 /// provider, the path and the key. Placeholders without a result stay unchanged.
-pub(crate) fn replace_placeholders(
+pub(crate) fn replace_placeholders<E>(
     text: &str,
-    look_up: &dyn Fn(&str, &str, &str) -> Option<String>,
-) -> String {
+    look_up: &mut impl FnMut(&str, &str, &str) -> Result<Option<String>, E>,
+) -> Result<String, E> {
     let mut resolved = String::with_capacity(text.len());
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("${") {
@@ -91,11 +63,11 @@ pub(crate) fn replace_placeholders(
         let found = after.split_once('}').and_then(|(inside, tail)| {
             let (provider, place) = inside.split_once(':')?;
             let (path, key) = place.split_once(':').unwrap_or(("", place));
-            Some((look_up(provider, path, key)?, tail))
+            Some((look_up(provider, path, key).transpose()?, tail))
         });
         match found {
             Some((value, tail)) => {
-                resolved.push_str(&value);
+                resolved.push_str(&value?);
                 rest = tail;
             }
             None => {
@@ -105,7 +77,14 @@ pub(crate) fn replace_placeholders(
         }
     }
     resolved.push_str(rest);
-    resolved
+    Ok(resolved)
+}
+
+/// The names of the providers in the placeholders of a value.
+pub(crate) fn placeholder_providers(text: &str) -> Vec<&str> {
+    let insides = text.split("${").skip(1);
+    let providers = insides.filter_map(|rest| Some(rest.split_once('}')?.0.split_once(':')?.0));
+    providers.collect()
 }
 
 /// Joins continued lines, drops comments and blank lines, and numbers the results by first line.
@@ -246,12 +225,22 @@ pub(crate) fn option_of_variable(name: &str) -> Option<String> {
     if NON_OPTION_VARIABLES.contains(&name) {
         return None;
     }
+    if let Some(option) = foreign::option_of_bitnami_variable(rest) {
+        return Some(option);
+    }
+    let rest = name.strip_prefix(BITNAMI_PREFIX).unwrap_or(rest);
     Some(
         rest.to_lowercase()
             .replace('_', ".")
             .replace("...", "-")
             .replace("..", "_"),
     )
+}
+
+/// Whether a variable replaces another one for the same option. Bitnami's image reads only its own
+/// variables, so these are the ones that an operator has tested.
+pub(crate) fn takes_precedence(variable: &str) -> bool {
+    variable.starts_with(BITNAMI_PREFIX)
 }
 
 /// Parses the value of an environment variable, which has Java's escapes as in the official image.
@@ -266,7 +255,8 @@ pub(crate) fn parse_variable_value(text: &str) -> Result<String, MalformedEscape
 
 /// The options of a node without a file: those of the official image, but with a listener that only
 /// this machine can reach, and with data in the working directory. The controller needs no
-/// listener, because no other node connects to it.
+/// listener, because no other node connects to it. Replication factors are not among them, since a
+/// node without a file may also be a member of a cluster.
 pub(crate) fn single_node_defaults() -> Vec<(String, String)> {
     let pair = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
     SINGLE_NODE_DEFAULTS.iter().map(pair).collect()
@@ -281,14 +271,23 @@ pub(crate) fn with_single_node_defaults(given: &[(String, String)]) -> Vec<(Stri
     let mut all = single_node_defaults();
     all.retain(|(name, _)| !(own_addresses && ADDRESS_OPTIONS.contains(&name.as_str())));
     all.retain(|(name, _)| !(own_id && name == "node.id"));
+    all.retain(|(name, _)| !(names("log.dir") && name == "log.dirs"));
     all.extend_from_slice(given);
     all
 }
 
 /// Whether the configuration files of Kafka set the option to this value.
 pub(super) fn is_image_default(name: &str, value: &str) -> bool {
+    let is_share_topic = [
+        "share.coordinator.state.topic.replication.factor",
+        "share.coordinator.state.topic.min.isr",
+    ];
     SINGLE_NODE_DEFAULTS.contains(&(name, value))
+        || (is_share_topic.contains(&name) && value == "1")
 }
+
+/// The data directory of a node without a file.
+pub(crate) const DEFAULT_DATA_DIR: &str = "barnabas-data";
 
 const SINGLE_NODE_DEFAULTS: &[(&str, &str)] = &[
     ("process.roles", "broker,controller"),
@@ -300,14 +299,9 @@ const SINGLE_NODE_DEFAULTS: &[(&str, &str)] = &[
     ("socket.send.buffer.bytes", "102400"),
     ("socket.receive.buffer.bytes", "102400"),
     ("socket.request.max.bytes", "104857600"),
-    ("log.dirs", "barnabas-data"),
+    ("log.dirs", DEFAULT_DATA_DIR),
     ("num.partitions", "1"),
     ("num.recovery.threads.per.data.dir", "1"),
-    ("offsets.topic.replication.factor", "1"),
-    ("transaction.state.log.replication.factor", "1"),
-    ("transaction.state.log.min.isr", "1"),
-    ("share.coordinator.state.topic.replication.factor", "1"),
-    ("share.coordinator.state.topic.min.isr", "1"),
     ("log.retention.hours", "168"),
     ("log.segment.bytes", "1073741824"),
     ("log.retention.check.interval.ms", "300000"),
@@ -428,10 +422,11 @@ mod tests {
 
     #[test]
     fn placeholders_are_replaced_by_values_of_providers() {
-        let look_up = |provider: &str, path: &str, key: &str| match (provider, path, key) {
-            ("env", "", "ID") => Some("7".to_owned()),
-            ("file", "/etc/secrets", "pw") => Some("secret".to_owned()),
-            _ => None,
+        let mut look_up = |provider: &str, path: &str, key: &str| match (provider, path, key) {
+            ("env", "", "ID") => Ok(Some("7".to_owned())),
+            ("file", "/etc/secrets", "pw") => Ok(Some("secret".to_owned())),
+            ("file", ..) => Err("unreadable"),
+            _ => Ok(None),
         };
         for (text, resolved) in [
             ("${env:ID}", "7"),
@@ -440,20 +435,8 @@ mod tests {
             ("${vault:x:y}", "${vault:x:y}"),
             ("$ {env:ID} ${env:ID", "$ {env:ID} ${env:ID"),
         ] {
-            assert_eq!(replace_placeholders(text, &look_up), resolved);
+            assert_eq!(replace_placeholders(text, &mut look_up).unwrap(), resolved);
         }
-    }
-
-    #[test]
-    fn providers_are_known_by_their_class() {
-        let given = last_values(&parse_pairs(
-            "config.providers=e, x\nconfig.providers.x.class=com.acme.Vault\n\
-             config.providers.e.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider",
-        ));
-        assert_eq!(
-            config_providers(&given),
-            [("e".to_owned(), Provider::Environment)]
-        );
     }
 
     #[test]
@@ -466,6 +449,13 @@ mod tests {
             ),
             ("KAFKA_A__B", Some("a_b")),
             ("KAFKA_JMX_PORT", Some("jmx.port")),
+            ("KAFKA_CFG_LOG_DIRS", Some("log.dirs")),
+            ("KAFKA_KRAFT_CLUSTER_ID", Some("cluster.id")),
+            ("KAFKA_TLS_CLIENT_AUTH", Some("ssl.client.auth")),
+            (
+                "KAFKA_TLS_IN_CLIENT_AUTH",
+                Some("listener.name.in.ssl.client.auth"),
+            ),
             ("KAFKA_OPTS", None),
             ("CLUSTER_ID", None),
         ] {

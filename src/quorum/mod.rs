@@ -8,6 +8,7 @@
 //! - `state_files`: `quorum-state`, `quorum-anchor`; `snapshot`: `.checkpoint` files; `retention`
 //! - `entry`, `control`: a record batch as a Raft entry; control batches written by the quorum itself
 //! - `voter_history`: the voters and the kraft.version at each point of the log
+//! - `stored_voters`: reads the voters of a log that is not open
 //! - `store`, `state_machine`, `transport`: what openraft needs; `wire`: requests between voters
 //! - `peers`, `connections`: requests to other voters; `fragments`: large ones in parts
 //! - `voter_requests`, `rejection`: requests of other voters; `received`: checks their batches
@@ -57,6 +58,7 @@ mod snapshot;
 mod state_files;
 mod state_machine;
 mod store;
+mod stored_voters;
 mod transport;
 mod voter_history;
 mod voter_requests;
@@ -104,6 +106,7 @@ pub(crate) use shared::Leadership;
 pub(crate) use snapshot::{
     SnapshotId, read_bootstrap_records, write_bootstrap_records, write_initial_voters,
 };
+pub(crate) use stored_voters::{StoredVoters, VoterIds};
 
 /// The running quorum of this node.
 pub(crate) struct Quorum {

@@ -2,6 +2,7 @@
 
 pub(crate) mod acl;
 pub(crate) mod authorizer;
+pub(crate) mod config_providers;
 pub(crate) mod principal;
 pub(crate) mod quota;
 pub(crate) mod scram;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use thiserror::Error;
 
-use super::dirs;
+use super::{dirs, preflight};
 use crate::quorum;
 use crate::security::tls::TlsError;
 
@@ -13,6 +13,8 @@ use crate::security::tls::TlsError;
 pub(crate) enum Fault {
     #[error("{0}")]
     Option(String),
+    #[error(transparent)]
+    Preflight(#[from] preflight::Fault),
     #[error(transparent)]
     Directory(#[from] dirs::Fault),
     #[error(transparent)]

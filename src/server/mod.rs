@@ -11,6 +11,8 @@
 //! - `publish`: passes each new metadata image to all parts of the node.
 //! - `shared_addresses`: warns of brokers that advertise the same address.
 //! - `assignments`: reports to the controller which directory contains each replica.
+//! - `preflight`: compares options and directories before anything is written.
+//! - `membership`: decides whether the node is alone or a member of a cluster.
 //! - `dirs`: opens the data directories at the start.
 //! - `metrics`: metrics for Prometheus.
 //! - `unsupported`: warnings about requested features that this release does not support.
@@ -24,10 +26,12 @@ mod exit_watch;
 mod fault;
 mod lifecycle;
 mod listeners;
+mod membership;
 mod metrics;
 pub(crate) mod node;
 mod option_rules;
 mod parts;
+mod preflight;
 mod publish;
 mod registration;
 mod settings;

@@ -12,7 +12,7 @@ use super::listeners::BoundListeners;
 use super::metrics::{self, Metrics};
 use super::parts::NodeParts;
 use super::publish::Publisher;
-use super::{controller, dirs, registration, settings, unsupported};
+use super::{controller, dirs, preflight, registration, settings, unsupported};
 use crate::base::NodeId;
 use crate::client::ControllerRoute;
 use crate::config::BrokerConfig;
@@ -45,28 +45,30 @@ impl Node {
     ) -> Result<Self, Fault> {
         unsupported::check_options(&config)?;
         let id = NodeId(config.node_id);
-        let opened = dirs::open_directories(&config)?;
+        let plan = preflight::check(&config)?;
         let tls = TlsListeners::load(&config);
         let tls = tls.map_err(|(listener, source)| Fault::Tls { listener, source })?;
         let broker_listeners = BoundListeners::bind(&config, ListenerKind::Broker).await?;
         let controller_listeners = BoundListeners::bind(&config, ListenerKind::Controller).await?;
         let metrics_listener = bind_metrics(metrics_address).await?;
+        // Opening removes the mark of a clean shutdown, so it follows all that a wrong option fails.
+        let opened = dirs::open_directories(&plan)?;
         let workers = WorkerPool::start("connections").map_err(Fault::Threads)?;
         let (roles, tasks, listener_tasks) = (config.roles, Tasks::new(), Tasks::new());
         tls.watch_files(&tasks);
 
-        let bootstrap_records = quorum::read_bootstrap_records(Disk, &dirs::metadata_dir(&config))?;
         let options = Arc::new(Options::new(config));
         let endpoints = controller_listeners.advertised.clone();
-        let settings = settings::quorum_settings(&options, &opened, bootstrap_records.is_some())
-            .with_endpoints(&endpoints);
+        let settings =
+            settings::quorum_settings(&options, &opened, &plan).with_endpoints(&endpoints);
         let connector = settings.connector.clone();
         let quorum = Quorum::start(settings, Disk, &tasks, None).await?;
-        let lock_id = Disk.lock_id(&dirs::metadata_dir(options.startup_config()));
+        let lock_id = Disk.lock_id(&plan.metadata_dir);
         let random_id = random::random_uuid();
         let parts = NodeParts {
             id,
-            cluster_id: opened.cluster_id,
+            cluster_id: plan.identity.cluster_id,
+            membership: plan.membership,
             incarnation_id: lock_id.map_or(random_id, |lock| lock.mark(random_id)),
             lock_id,
             options,
@@ -86,7 +88,7 @@ impl Node {
         if roles.controller {
             let started = controller::start(
                 &parts,
-                bootstrap_records,
+                plan.bootstrap_records,
                 controller_listeners,
                 &listener_tasks,
             );

@@ -39,7 +39,8 @@ impl ConfigRules for OptionRules {
                 } else {
                     BrokerTarget::Node
                 };
-                alter::check_broker(target, all, &current.layers, &current.config).map(|_| ())
+                let plain = alter::without_placeholders(all);
+                alter::check_broker(target, &plain, &current.layers, &current.config).map(|_| ())
             }
             ResourceType::BrokerLogger => Ok(()),
         };

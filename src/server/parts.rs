@@ -6,6 +6,7 @@ use tokio::sync::watch;
 
 use crate::api::context::NodeServices;
 use crate::base::{LockId, NodeId, Uuid};
+use crate::config::Membership;
 use crate::config::options::Options;
 use crate::os::tasks::{Tasks, WorkerPool};
 use crate::quorum::{PublishedImage, QuorumView};
@@ -14,6 +15,7 @@ use crate::security::tls::TlsListeners;
 pub(super) struct NodeParts {
     pub(super) id: NodeId,
     pub(super) cluster_id: String,
+    pub(super) membership: Membership,
     /// A random id of this process, which ends with `lock_id`.
     pub(super) incarnation_id: Uuid,
     /// The id of this process's lock of the metadata directory, if the system provides one.
@@ -39,6 +41,7 @@ impl NodeParts {
             node_id: self.id,
             cluster_id: self.cluster_id.clone(),
             incarnation_id: self.incarnation_id,
+            membership: self.membership,
             options: self.options.clone(),
             tls: self.tls.clone(),
             listeners_without_host: self

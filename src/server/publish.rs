@@ -27,6 +27,7 @@ use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::os::tasks::{self, Tasks};
 use crate::quorum::{ImageUpdate, ImageUpdates, PublishedImage};
 use crate::replica::manager::ReplicaManager;
+use crate::security::config_providers;
 use crate::security::tls::TlsListeners;
 
 /// Passes metadata images to the parts of this node.
@@ -145,7 +146,7 @@ impl Publisher {
     /// Applies the options that were set at run time for this node and for all brokers. Listeners
     /// also read key stores and trust stores that have changed, even if the options are the same.
     async fn apply_options(&self, image: &MetadataImage) {
-        self.replace_options(image);
+        self.replace_options(image).await;
         if self.tls.is_empty() {
             return;
         }
@@ -156,7 +157,7 @@ impl Publisher {
         }
     }
 
-    fn replace_options(&self, image: &MetadataImage) {
+    async fn replace_options(&self, image: &MetadataImage) {
         let own = |resource: &Resource| {
             RawOptions(
                 image
@@ -166,7 +167,7 @@ impl Publisher {
                     .unwrap_or_default(),
             )
         };
-        let layers = ConfigLayers {
+        let mut layers = ConfigLayers {
             file: self.options.startup_config().given.clone(),
             cluster: own(&Resource::all_brokers()),
             node: own(&Resource::new(
@@ -174,6 +175,19 @@ impl Publisher {
                 self.node_id.0.to_string(),
             )),
         };
+        if layers.uses_providers() {
+            let resolved = tasks::spawn_blocking(move || {
+                for (name, error) in config_providers::resolve_dynamic_options(&mut layers) {
+                    warn!(name, %error, "ignoring an option that was set at run time");
+                }
+                layers
+            });
+            let Ok(resolved) = resolved.await else {
+                error!("replacing placeholders crashed, which is a bug");
+                return;
+            };
+            layers = resolved;
+        }
         match layers.readable_config() {
             Ok((config, unreadable)) => {
                 for name in unreadable {

@@ -4,9 +4,10 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::dirs::{self, OpenedDirectories};
+use super::dirs::OpenedDirectories;
 use super::option_rules::OptionRules;
 use super::parts::NodeParts;
+use super::preflight::StartPlan;
 use crate::base::NodeId;
 use crate::client::{HostAndPort, NodeConnector, TlsSource};
 use crate::config::options::Options;
@@ -15,12 +16,11 @@ use crate::os::random;
 use crate::security::tls::outgoing::OutgoingTls;
 use crate::{controller, quorum};
 
-/// The settings of the quorum. `was_formatted` is true if `format` has prepared the directory, which
-/// then contains the first voters if there are any.
+/// The settings of the quorum.
 pub(super) fn quorum_settings(
     options: &Arc<Options>,
     opened: &OpenedDirectories,
-    was_formatted: bool,
+    plan: &StartPlan,
 ) -> quorum::Settings {
     let config = options.startup_config();
     let me = NodeId(config.node_id);
@@ -29,15 +29,12 @@ pub(super) fn quorum_settings(
         port,
     };
     let mut voters: Vec<NodeId> = config.voters.iter().map(|voter| NodeId(voter.id)).collect();
-    let is_joining = was_formatted
-        && !config.controller_quorum_bootstrap_servers.is_empty()
-        && !opened.has_quorum_state;
-    if voters.is_empty() && !config.names_other_controllers() && !is_joining {
+    if voters.is_empty() && plan.membership.is_only_voter() {
         voters.push(me);
     }
     let time = |ms: i32| duration_from_ms(ms.max(1).into());
     quorum::Settings {
-        cluster_id: opened.cluster_id.clone(),
+        cluster_id: plan.identity.cluster_id.clone(),
         voters,
         voter_addresses: config
             .voters
@@ -49,7 +46,7 @@ pub(super) fn quorum_settings(
             .map(|(host, port)| address(host, port))
             .collect(),
         is_voter: config.roles.controller,
-        was_formatted,
+        was_formatted: plan.bootstrap_records.is_some(),
         connector: connector(options, controller_listener(config)),
         segment_bytes: u64::try_from(config.metadata_log_segment_bytes).unwrap_or(1 << 30),
         bytes_between_snapshots: u64::try_from(
@@ -68,7 +65,7 @@ pub(super) fn quorum_settings(
             request: time(config.controller_quorum_request_timeout_ms),
             retry_backoff: time(config.controller_quorum_retry_backoff_ms),
         },
-        ..quorum::Settings::single_voter(me, opened.metadata_id, dirs::metadata_dir(config))
+        ..quorum::Settings::single_voter(me, opened.metadata_id, plan.metadata_dir.clone())
     }
 }
 

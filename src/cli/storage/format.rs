@@ -7,6 +7,7 @@ use super::arguments::Call;
 use super::{RELEASE_VERSION, directories, print_line, scram};
 use crate::base::{DirectoryId, Uuid};
 use crate::config::BrokerConfig;
+use crate::config::origin::unexpanded_part;
 use crate::log::layout::MetaProperties;
 use crate::metadata::bootstrap::feature_records;
 use crate::metadata::image::features::{KRAFT_VERSION, METADATA_VERSION};
@@ -42,6 +43,11 @@ pub(super) fn run(config: &BrokerConfig, call: &Call) -> Result<(), String> {
     if empty.is_empty() {
         print_line("All of the log directories are already formatted.");
         return Ok(());
+    }
+
+    let mut paths = empty.iter();
+    if let Some((path, why)) = paths.find_map(|path| Some((path, unexpanded_part(path)?))) {
+        return Err(format!("The directory {path} is not formatted: {why}."));
     }
 
     let metadata_dir = config.metadata_dir();

@@ -5,8 +5,8 @@ macro_rules! group_keys {
     // Groups and their offsets
     /// The number of partitions with which `__consumer_offsets` is created.
     "offsets.topic.num.partitions" offsets_topic_num_partitions: i32 = "50", AtLeast(1), ReadOnly;
-    /// The number of replicas of `__consumer_offsets`. If it is not set, it is limited to the
-    /// number of available brokers.
+    /// The number of replicas of `__consumer_offsets`. If it is not set, a node that is
+    /// [alone](clusters.md#alone-or-a-member) creates one.
     "offsets.topic.replication.factor"
         offsets_topic_replication_factor: i16 = "3", AtLeast(1), ReadOnly;
     /// The segment size of `__consumer_offsets`. Small segments load faster.

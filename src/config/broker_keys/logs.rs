@@ -43,6 +43,9 @@ macro_rules! log_keys {
     "log.dir" log_dir: String = "/tmp/kafka-logs", Any, ReadOnly;
     /// The directories of the partitions, usually one for each disk.
     "log.dirs" log_dirs: Option<String> = Null, Any, ReadOnly;
+    /// Whether a starting node formats empty data directories. If not, it exits, so that a volume
+    /// that is not mounted cannot become an empty node; `barnabas format` prepares new directories.
+    "auto.format.enable" auto_format_enable: bool = "true", Any, ReadOnly, Own;
     /// A log begins a new segment when the active one has reached this size.
     "log.segment.bytes": i32 = "1073741824", AtLeast(1_048_576), ClusterWide;
     /// A log begins a new segment when the active one has reached this age.

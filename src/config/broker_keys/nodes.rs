@@ -4,11 +4,12 @@
 macro_rules! node_keys {
     ($next:ident! $($others:tt)*) => { $next! { $($others)*
     // Identity, roles, listeners
-    /// The id of this node, unique among all brokers and controllers of the cluster.
+    /// The id of this node, unique among all brokers and controllers of the cluster. Without it
+    /// and `broker.id`, the id is 1; a new member of a cluster must set it.
     "node.id" node_id: i32 = Required, AtLeast(0), ReadOnly;
     /// The former name of `node.id`. If both are set, they must be equal.
     "broker.id" broker_id: i32 = "-1", Any, ReadOnly;
-    /// The roles of this node: `broker`, `controller` or both.
+    /// The roles of this node: `broker`, `controller` or both. Without it, a node has both.
     "process.roles"
         process_roles: Vec<String> = Required, OneOf(&["broker", "controller"]), ReadOnly;
     /// The rack of this broker. Replicas are spread over racks, and clients can prefer their own.
@@ -33,7 +34,8 @@ macro_rules! node_keys {
     "controller.listener.names" controller_listener_names: Option<String> = Null, Any, ReadOnly;
     /// The listeners that open before the authorizer is ready. Here all listeners open together.
     "early.start.listeners" early_start_listeners: Option<String> = Null, Any, ReadOnly, Inert;
-    /// The controllers, each as `id@host:port`.
+    /// The controllers, each as `id@host:port`. A node without it and without
+    /// `controller.listener.names` is a cluster of its own. The ids cannot change once there are several.
     "controller.quorum.voters" controller_quorum_voters: Vec<String> = "", NonEmptyList, ReadOnly;
     /// The addresses from which a node learns the controllers. A single node needs none.
     "controller.quorum.bootstrap.servers"

@@ -11,7 +11,8 @@ macro_rules! transaction_keys {
     /// The number of partitions with which `__transaction_state` is created.
     "transaction.state.log.num.partitions"
         transaction_state_log_num_partitions: i32 = "50", AtLeast(1), ReadOnly;
-    /// The number of replicas of `__transaction_state`.
+    /// The number of replicas of `__transaction_state`. If it is not set, a node that is
+    /// [alone](clusters.md#alone-or-a-member) creates one.
     "transaction.state.log.replication.factor"
         transaction_state_log_replication_factor: i16 = "3", AtLeast(1), ReadOnly;
     /// The `min.insync.replicas` of `__transaction_state`.

@@ -624,7 +624,7 @@ fn verify_meta_properties(
 
 /// Returns Kafka's error message if a log directory belongs to another node or cluster
 /// (MetaPropertiesEnsemble.verify).
-fn identity_mismatch(
+pub(crate) fn identity_mismatch(
     found: &MetaProperties,
     path: &Path,
     identity: &NodeIdentity,

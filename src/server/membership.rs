@@ -1,0 +1,398 @@
+//! Decides whether a node is alone or a member of a cluster, from its options and from the voters
+//! in its metadata log. A node does not start if the two contradict each other: with other voters
+//! than its peers it could elect a second leader. Voters are compared by id, so addresses may change.
+
+use std::net::IpAddr;
+
+use thiserror::Error;
+
+use crate::base::NodeId;
+use crate::config::spelling::Misspelling;
+use crate::config::{BrokerConfig, Endpoint, Membership, Voter};
+use crate::quorum::{StoredVoters, VoterIds};
+
+/// The options that decide which voters a node has.
+const QUORUM_OPTIONS: &[&str] = &[
+    "controller.quorum.voters",
+    "controller.quorum.bootstrap.servers",
+    "process.roles",
+];
+
+/// Kafka's message for a node without voters.
+const NO_VOTERS: &str = "If using process.roles, either controller.quorum.bootstrap.servers must \
+    contain the set of bootstrap controllers or controller.quorum.voters must contain a parseable \
+    set of controllers.";
+
+/// Why the options of a node do not fit its metadata log.
+#[derive(Debug, Error, PartialEq, Eq)]
+pub(crate) enum Fault {
+    #[error(
+        "{NO_VOTERS} Neither is set{}. Without them this node would found a cluster of its own. Set \
+         controller.quorum.voters to all controllers of the cluster; a single node names only itself.",
+        likely_cause(.0)
+    )]
+    NoVoters(Option<Misspelling>),
+    #[error(
+        "this controller is not among the voters, and this release adds none at run time: set \
+         controller.quorum.voters, or format all controllers with --initial-controllers (a single \
+         one with --standalone){}",
+        likely_cause(.0)
+    )]
+    NotFormattedAsVoter(Option<Misspelling>),
+    #[error(
+        "the metadata log of this node belongs to a cluster with the voters {}, but \
+         controller.quorum.voters is not set{}. On its own this node would split the cluster. \
+         Restore controller.quorum.voters and process.roles.",
+        list(.0), likely_cause(.1)
+    )]
+    LostVoters(VoterIds, Option<Misspelling>),
+    #[error(
+        "this node has been a member of a cluster, but controller.quorum.voters is not set{}. \
+         Restore the option. If the cluster was divided, `barnabas quorum` shows and rebuilds it.",
+        likely_cause(.0)
+    )]
+    FormerMember(Option<Misspelling>),
+    #[error(
+        "the metadata log of this node belongs to a cluster with the voters {}, but \
+         controller.quorum.voters names {}. Restore the option: voters cannot be added or removed. \
+         If the other voters are lost for good, `barnabas quorum` rebuilds the quorum.",
+        list(.stored), list(.configured)
+    )]
+    OtherVoters {
+        stored: VoterIds,
+        configured: VoterIds,
+    },
+    #[error(
+        "the metadata log of this node belongs to a cluster with the voters {}, and node {node} is \
+         not among them, but process.roles makes it a controller{}. Restore process.roles=broker. \
+         To join a growing quorum, a broker must first remove its copy of __cluster_metadata-0.",
+        list(.stored), likely_cause(.cause)
+    )]
+    BrokerAsVoter {
+        node: NodeId,
+        stored: VoterIds,
+        cause: Option<Misspelling>,
+    },
+    #[error(
+        "node {node} is one of the voters {} of its metadata log, but process.roles lacks the role \
+         controller. Restore process.roles and controller.quorum.voters.",
+        list(.stored)
+    )]
+    VoterAsBroker { node: NodeId, stored: VoterIds },
+    #[error(
+        "listeners has the address that controller.quorum.voters gives voter {other}, and not that \
+         of this node with node.id={node}. Correct listeners or node.id."
+    )]
+    OtherAddress { node: i32, other: i32 },
+    #[error(
+        "zookeeper.connect is set and {0} needs several brokers, but ZooKeeper is not used: each \
+         broker would found a cluster of its own. Set controller.quorum.voters, \
+         controller.listener.names and cluster.id on all nodes."
+    )]
+    ZooKeeperCluster(&'static str),
+}
+
+/// The voters that `quorum-state` has at an ordinary start with these options, if that is known.
+pub(super) fn expected_voters(config: &BrokerConfig) -> Option<VoterIds> {
+    let configured = configured_voters(config);
+    if !configured.is_empty() {
+        return Some(configured);
+    }
+    let is_unreachable = config.endpoints.controller_names.is_empty();
+    is_unreachable.then(|| [NodeId(config.node_id)].into())
+}
+
+/// Decides the membership of a node. `was_formatted` is true if `format` has prepared its directory.
+pub(super) fn decide(
+    config: &BrokerConfig,
+    stored: &StoredVoters,
+    was_formatted: bool,
+) -> Result<Membership, Fault> {
+    if !config.roles.controller {
+        check_broker(config, stored)?;
+        return Ok(Membership::Member);
+    }
+    check_own_address(config)?;
+    let voters = match stored {
+        StoredVoters::EmptyLog => first_voters(config, was_formatted)?,
+        StoredVoters::Recorded(voters) => {
+            check_is_voter(config, voters)?;
+            let is_found_by_servers = !config.controller_quorum_bootstrap_servers.is_empty();
+            if !(config.voters.is_empty() && is_found_by_servers) {
+                check_same_voters(config, voters)?;
+            }
+            voters.clone()
+        }
+        StoredVoters::Configured {
+            voters,
+            of_leader,
+            had_others,
+        } => {
+            check_is_voter(config, voters)?;
+            let configured = configured_voters(config);
+            // The only voter has every committed record, so it can share the log with new voters.
+            let is_growing = voters.len() == 1 && !configured.is_empty();
+            if !is_growing && of_leader.as_ref() != Some(&configured) {
+                check_same_voters(config, voters)?;
+            }
+            if configured.is_empty() && *had_others {
+                return Err(Fault::FormerMember(misspelling(config)));
+            }
+            if configured.is_empty() && config.controller_quorum_bootstrap_servers.len() > 1 {
+                return Err(Fault::NotFormattedAsVoter(misspelling(config)));
+            }
+            effective_voters(config)
+        }
+        StoredVoters::Registered(controllers) => {
+            check_is_voter(config, controllers)?;
+            // A voter that has never run has not registered.
+            if !controllers.is_subset(&effective_voters(config)) {
+                check_same_voters(config, controllers)?;
+            }
+            effective_voters(config)
+        }
+    };
+    Ok(match (voters.len(), config.roles.broker) {
+        (1, true) => Membership::Alone,
+        (1, false) => Membership::OnlyController,
+        _ => Membership::Member,
+    })
+}
+
+/// A broker only finds the controllers through its list, and it must follow a quorum that has grown
+/// or was rebuilt. So one voter in common is enough.
+fn check_broker(config: &BrokerConfig, stored: &StoredVoters) -> Result<(), Fault> {
+    let (StoredVoters::Recorded(stored) | StoredVoters::Configured { voters: stored, .. }) = stored
+    else {
+        return Ok(());
+    };
+    let (node, configured) = (NodeId(config.node_id), configured_voters(config));
+    let stored = stored.clone();
+    if stored.contains(&node) {
+        return Err(Fault::VoterAsBroker { node, stored });
+    }
+    if !configured.is_empty() && configured.is_disjoint(&stored) {
+        return Err(Fault::OtherVoters { stored, configured });
+    }
+    Ok(())
+}
+
+/// The voters of a controller whose log is empty. Without a list it is the only voter, unless one of
+/// its options suggests that there are other nodes.
+fn first_voters(config: &BrokerConfig, was_formatted: bool) -> Result<VoterIds, Fault> {
+    if !config.voters.is_empty() {
+        return Ok(configured_voters(config));
+    }
+    let cause = misspelling(config);
+    let servers: Vec<(&str, u16)> = config.bootstrap_controllers().collect();
+    match servers[..] {
+        [] if cause.is_some() || !config.endpoints.controller_names.is_empty() => {
+            return Err(Fault::NoVoters(cause));
+        }
+        [] => {}
+        // Kafka's default file names the node itself. `format` has chosen the voters, if any.
+        [server] if is_own_controller(config, server) && !was_formatted && cause.is_none() => {}
+        _ => return Err(Fault::NotFormattedAsVoter(cause)),
+    }
+    match config.sign_of_zookeeper_cluster() {
+        Some(option) => Err(Fault::ZooKeeperCluster(option)),
+        None => Ok(effective_voters(config)),
+    }
+}
+
+/// Whether the options show that an address leads to a controller listener of this node.
+fn is_own_controller(config: &BrokerConfig, (host, port): (&str, u16)) -> bool {
+    let endpoints = &config.endpoints;
+    let is_local =
+        |host: &str| host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    let has_host = |it: &Endpoint| it.host.eq_ignore_ascii_case(host);
+    let is_own_host = is_local(host) || endpoints.advertised.iter().any(has_host);
+    let mut own = (endpoints.controllers.iter()).chain(&endpoints.advertised_controllers);
+    own.any(|it| {
+        let is_alias =
+            is_local(host) && is_local(&it.host) && [host, &it.host].contains(&"localhost");
+        it.port == port && (has_host(it) || is_alias || (it.is_wildcard() && is_own_host))
+    })
+}
+
+/// Refuses a controller that listens in the place of another voter. Its own entry may differ from
+/// its listeners, as behind a proxy.
+fn check_own_address(config: &BrokerConfig) -> Result<(), Fault> {
+    let listeners = &config.endpoints.controllers;
+    let is_here = |voter: &&Voter| {
+        let mut own = listeners.iter().filter(|it| !it.is_wildcard());
+        own.any(|it| it.host == voter.host && it.port == voter.port)
+    };
+    let here = config.voters.iter().filter(is_here);
+    let here: Vec<i32> = here.map(|voter| voter.id).collect();
+    let node = config.node_id;
+    match here.first() {
+        Some(&other) if !here.contains(&node) => Err(Fault::OtherAddress { node, other }),
+        Some(_) | None => Ok(()),
+    }
+}
+
+fn check_is_voter(config: &BrokerConfig, stored: &VoterIds) -> Result<(), Fault> {
+    let node = NodeId(config.node_id);
+    if stored.contains(&node) {
+        return Ok(());
+    }
+    Err(Fault::BrokerAsVoter {
+        node,
+        stored: stored.clone(),
+        cause: misspelling(config),
+    })
+}
+
+fn check_same_voters(config: &BrokerConfig, stored: &VoterIds) -> Result<(), Fault> {
+    let (stored, configured) = (stored.clone(), effective_voters(config));
+    match (stored == configured, config.voters.is_empty()) {
+        (true, _) => Ok(()),
+        (false, true) => Err(Fault::LostVoters(stored, misspelling(config))),
+        (false, false) => Err(Fault::OtherVoters { stored, configured }),
+    }
+}
+
+fn configured_voters(config: &BrokerConfig) -> VoterIds {
+    config.voters.iter().map(|voter| NodeId(voter.id)).collect()
+}
+
+/// The voters of a controller's options: those of its list, or else only itself.
+fn effective_voters(config: &BrokerConfig) -> VoterIds {
+    let mut voters = configured_voters(config);
+    voters.insert(NodeId(config.node_id));
+    voters
+}
+
+fn misspelling(config: &BrokerConfig) -> Option<Misspelling> {
+    config.find_misspelling(QUORUM_OPTIONS)
+}
+
+/// The part of a message that names a misspelled option, if there is one.
+pub(super) fn likely_cause(misspelling: &Option<Misspelling>) -> String {
+    let cause = misspelling.as_ref().map(|it| format!(" ({it})"));
+    cause.unwrap_or_default()
+}
+
+fn list(voters: &VoterIds) -> String {
+    let ids: Vec<String> = voters.iter().map(ToString::to_string).collect();
+    format!("[{}]", ids.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::properties::parse_pairs;
+    use Membership::{Alone, Member};
+    use StoredVoters::{EmptyLog, Recorded, Registered};
+
+    const LISTENS: &str = "controller.listener.names=C listeners=PLAINTEXT://a:1,C://a:2";
+    const BROKER: &str = "process.roles=broker controller.listener.names=C node.id=4";
+    const THREE: &str = "controller.quorum.voters=1@a:2,2@b:2,3@c:2";
+    const ONE: &str = "controller.quorum.voters=1@a:2";
+    const OWN_SERVER: &str = "controller.quorum.bootstrap.servers=a:2";
+
+    fn ids(ids: &[i32]) -> VoterIds {
+        ids.iter().copied().map(NodeId).collect()
+    }
+
+    fn ran_with(voters: &[i32]) -> StoredVoters {
+        StoredVoters::Configured {
+            voters: ids(voters),
+            of_leader: None,
+            had_others: false,
+        }
+    }
+
+    fn start(options: &[&str], stored: &StoredVoters) -> Result<Membership, Fault> {
+        let pairs = parse_pairs(&options.join(" ").replace(' ', "\n"));
+        let (config, _) = BrokerConfig::from_properties(&pairs).unwrap();
+        decide(&config, stored, false)
+    }
+
+    #[track_caller]
+    fn assert_refused(options: &[&str], stored: &StoredVoters, words: &str) {
+        let message = start(options, stored).unwrap_err().to_string();
+        assert!(message.contains(words), "{message}");
+    }
+
+    #[test]
+    fn single_nodes_are_alone() {
+        for options in [&[][..], &[LISTENS, ONE], &[LISTENS, OWN_SERVER]] {
+            for stored in [EmptyLog, ran_with(&[1]), Recorded(ids(&[1]))] {
+                assert_eq!(start(options, &stored), Ok(Alone), "{options:?}");
+            }
+        }
+        assert_eq!(start(&[LISTENS], &ran_with(&[1])), Ok(Alone));
+        assert_eq!(start(&["zookeeper.connect=z"], &EmptyLog), Ok(Alone));
+    }
+
+    #[test]
+    fn signs_of_other_nodes_prevent_an_implied_voter_at_the_first_start() {
+        assert_refused(&[LISTENS], &EmptyLog, NO_VOTERS);
+        let misspelled = "controller.quorum.voter=1@a:2,2@b:2";
+        assert_refused(&[misspelled], &EmptyLog, "voter resembles");
+        let other = "controller.quorum.bootstrap.servers=b:2";
+        assert_refused(&[LISTENS, other], &EmptyLog, "not among the voters");
+        let zookeeper = "zookeeper.connect=z default.replication.factor=3";
+        assert_refused(&[zookeeper], &EmptyLog, "ZooKeeper is not used");
+    }
+
+    #[test]
+    fn a_voter_keeps_its_voters() {
+        let all = ids(&[1, 2, 3]);
+        for stored in [ran_with(&[1, 2, 3]), Recorded(all.clone()), Registered(all)] {
+            assert_eq!(start(&[LISTENS, THREE], &stored), Ok(Member));
+            assert_refused(
+                &[],
+                &stored,
+                "[1, 2, 3], but controller.quorum.voters is not",
+            );
+            assert_refused(&[LISTENS], &stored, "is not set");
+            assert_refused(&[LISTENS, ONE], &stored, "names [1]");
+        }
+        let stored = ran_with(&[1, 2, 3]);
+        assert_refused(&[LISTENS, OWN_SERVER], &stored, "is not set");
+        let others = "node.id=1 controller.quorum.voters=2@b:2,3@c:2";
+        assert_refused(&[BROKER, others], &stored, "lacks the role controller");
+        let recorded = Recorded(ids(&[1, 2, 3]));
+        assert_eq!(start(&[LISTENS, OWN_SERVER], &recorded), Ok(Member));
+    }
+
+    #[test]
+    fn only_a_single_configured_voter_may_grow() {
+        assert_eq!(start(&[LISTENS, THREE], &ran_with(&[1])), Ok(Member));
+        assert_refused(&[LISTENS, THREE], &ran_with(&[1, 2]), "names [1, 2, 3]");
+        assert_refused(&[LISTENS, THREE], &Recorded(ids(&[1])), "names [1, 2, 3]");
+    }
+
+    #[test]
+    fn a_voter_that_joined_with_a_wrong_list_may_take_that_of_its_leader() {
+        let stored = StoredVoters::Configured {
+            voters: ids(&[1, 2, 3, 4]),
+            of_leader: Some(ids(&[1, 2, 3])),
+            had_others: false,
+        };
+        assert_eq!(start(&[LISTENS, THREE], &stored), Ok(Member));
+    }
+
+    #[test]
+    fn a_former_member_must_name_itself_as_the_only_voter() {
+        let stored = StoredVoters::Configured {
+            voters: ids(&[1]),
+            of_leader: None,
+            had_others: true,
+        };
+        assert_refused(&[LISTENS], &stored, "has been a member");
+        assert_eq!(start(&[LISTENS, ONE], &stored), Ok(Alone));
+    }
+
+    #[test]
+    fn a_broker_follows_its_quorum_and_never_becomes_a_voter() {
+        assert_eq!(start(&[BROKER, THREE], &ran_with(&[1])), Ok(Member));
+        assert_refused(&[BROKER, ONE], &ran_with(&[2, 3]), "names [1]");
+        for stored in [ran_with(&[1]), Registered(ids(&[1])), Registered(ids(&[]))] {
+            assert_refused(&["node.id=4"], &stored, "Restore process.roles=broker");
+        }
+    }
+}

@@ -1,0 +1,392 @@
+//! Compares the options of a starting node with what its directories hold, and decides whether empty
+//! directories may be formatted. Nothing is written here: a refused node leaves every file as it was.
+
+use std::path::{Path, PathBuf};
+
+use thiserror::Error;
+use tracing::{info, warn};
+
+use super::membership::{self, likely_cause};
+use crate::config::origin::unexpanded_part;
+use crate::config::spelling::Misspelling;
+use crate::config::{BrokerConfig, Membership};
+use crate::log;
+use crate::log::dirs::log_dir::{NodeIdentity, identity_mismatch};
+use crate::log::layout::{META_PROPERTIES, MetaProperties};
+use crate::metadata::record::Record;
+use crate::os::disk::Disk;
+use crate::os::random;
+use crate::quorum::{self, StoredVoters};
+
+/// The directory of the metadata log, which exists in only one data directory.
+const METADATA_LOG_DIR: &str = "__cluster_metadata-0";
+
+/// Options without which a node is open to more clients. No node starts if one is misspelled.
+const ACCESS_OPTIONS: &[&str] = &[
+    "listeners",
+    "listener.security.protocol.map",
+    "controller.listener.names",
+    "ssl.client.auth",
+    "authorizer.class.name",
+];
+
+/// Options that decide what is formatted. No node formats a directory if one is misspelled.
+const DIRECTORY_OPTIONS: &[&str] = &[
+    "log.dirs",
+    "log.dir",
+    "metadata.log.dir",
+    "auto.format.enable",
+];
+
+/// Options without which records have fewer copies or are deleted earlier. A member of a cluster
+/// does not start if one is misspelled.
+const DURABILITY_OPTIONS: &[&str] = &[
+    "default.replication.factor",
+    "min.insync.replicas",
+    "offsets.topic.replication.factor",
+    "transaction.state.log.replication.factor",
+    "transaction.state.log.min.isr",
+    "log.cleanup.policy",
+    "log.retention.hours",
+    "log.retention.minutes",
+    "log.retention.ms",
+];
+
+/// Why a node cannot start with these options on these directories.
+#[derive(Debug, Error)]
+pub(crate) enum Fault {
+    #[error(transparent)]
+    Membership(#[from] membership::Fault),
+    #[error(transparent)]
+    Quorum(#[from] quorum::Fault),
+    #[error(transparent)]
+    LogDirectory(log::fault::Fault),
+    #[error("Encountered I/O error in metadata log directory {path}. Cannot continue. ({cause})")]
+    MetadataDirectory {
+        path: PathBuf,
+        cause: log::fault::Fault,
+    },
+    #[error(
+        "No `meta.properties` found in {}, where the metadata log should be, but in another log \
+         directory: is it not mounted?",
+        .0.display()
+    )]
+    MissingMetadata(PathBuf),
+    #[error(
+        "Found unexpected metadata location in data directory `{}` (the configured metadata \
+         directory is {}).",
+        .0.display(), .1.display()
+    )]
+    MisplacedMetadata(PathBuf, PathBuf),
+    #[error(
+        "No readable meta.properties files found: the data directories are empty, and the nodes of a \
+         cluster need the same cluster id. Set cluster.id or CLUSTER_ID, or run `barnabas format`.{}",
+        likely_cause(.0)
+    )]
+    NoClusterId(Option<Misspelling>),
+    #[error(
+        "Invalid cluster.id in: {}/meta.properties. Expected {configured}, but read {stored}. Correct \
+         cluster.id, or log.dirs if this is the directory of another cluster.",
+        .dir.display()
+    )]
+    OtherCluster {
+        dir: PathBuf,
+        configured: String,
+        stored: String,
+    },
+    #[error("{0}, and {1}: correct the name, or remove the option")]
+    Misspelled(Misspelling, &'static str),
+    #[error(
+        "No `meta.properties` found in {}, and auto.format.enable is false. If the directory should \
+         have data, check log.dirs and its mount; if it is new, run `barnabas format`.",
+        .0.display()
+    )]
+    FormattingDisabled(PathBuf),
+    #[error(
+        "{option} is not set, and a member of a cluster does not format {} with its default: set \
+         {option}{}",
+        .dir.display(), likely_cause(.cause)
+    )]
+    ImpliedOption {
+        option: &'static str,
+        dir: PathBuf,
+        cause: Option<Misspelling>,
+    },
+    #[error("{option} has the value {value}, in which {why}; no directory is formatted with it")]
+    Unexpanded {
+        option: &'static str,
+        value: String,
+        why: &'static str,
+    },
+    #[error(
+        "{} belongs to a broker with ZooKeeper, which has its metadata: a new cluster would not know \
+         its topics. Migrate the cluster to KRaft with Apache Kafka first, or set log.dirs to an \
+         empty directory.",
+        .0.display()
+    )]
+    ZooKeeperData(PathBuf),
+}
+
+/// What a node starts with, once its options and directories agree.
+pub(super) struct StartPlan {
+    pub(super) membership: Membership,
+    pub(super) identity: NodeIdentity,
+    pub(super) log_dirs: Vec<PathBuf>,
+    pub(super) metadata_dir: PathBuf,
+    /// The directories that will be formatted and have no logs.
+    pub(super) empty_dirs: Vec<PathBuf>,
+    /// The first records of a new cluster, if `format` has written any.
+    pub(super) bootstrap_records: Option<Vec<Record>>,
+}
+
+/// Reads the directories of a node and checks its options against them.
+pub(super) fn check(config: &BrokerConfig) -> Result<StartPlan, Fault> {
+    let log_dirs: Vec<PathBuf> = config.data_dirs().iter().map(|it| absolute(it)).collect();
+    let metadata_dir = absolute(&config.metadata_dir().unwrap_or_default());
+    let found = FoundDirectories::read(&log_dirs, &metadata_dir)?;
+    found.check_identities(config.node_id)?;
+    let expected = membership::expected_voters(config);
+    let stored = StoredVoters::read(Disk, &metadata_dir, expected.as_ref())?;
+    let bootstrap_records = match found.is_readable(&metadata_dir) {
+        true => quorum::read_bootstrap_records(Disk, &metadata_dir)?,
+        false => None,
+    };
+    let membership = membership::decide(config, &stored, bootstrap_records.is_some())?;
+    if stored == StoredVoters::EmptyLog && membership == Membership::Alone {
+        found.check_no_zookeeper_data()?;
+    }
+    check_spelling(config, membership, &found)?;
+    check_formatting(config, membership, &found)?;
+    let identity = NodeIdentity {
+        cluster_id: choose_cluster_id(config, membership, &found)?,
+        node_id: config.node_id,
+    };
+    if membership != Membership::Alone {
+        warn_of_defaults(config);
+    }
+    Ok(StartPlan {
+        membership,
+        identity,
+        log_dirs,
+        metadata_dir,
+        empty_dirs: found
+            .unformatted
+            .into_iter()
+            .filter(|dir| !has_logs(dir))
+            .collect(),
+        bootstrap_records,
+    })
+}
+
+/// The data directories by their `meta.properties`. Unreadable log directories are in neither list.
+#[derive(Default)]
+struct FoundDirectories {
+    formatted: Vec<(PathBuf, MetaProperties)>,
+    unformatted: Vec<PathBuf>,
+}
+
+impl FoundDirectories {
+    /// If any directory is formatted, the metadata directory must be as well: an empty one is
+    /// probably a disk that is not mounted, and a new cluster would not know the existing partitions.
+    fn read(log_dirs: &[PathBuf], metadata_dir: &Path) -> Result<Self, Fault> {
+        let mut sorted = log_dirs.to_vec();
+        sorted.push(metadata_dir.to_owned());
+        sorted.sort_unstable();
+        sorted.dedup();
+        let mut found = Self::default();
+        for path in sorted {
+            match MetaProperties::read(Disk, &path) {
+                Ok(Some(properties)) => found.formatted.push((path, properties)),
+                // A failed disk is not an empty one; opening it reports the cause.
+                Ok(None) if Disk.file_len(&path.join(META_PROPERTIES)).is_err() => {}
+                Ok(None) => found.unformatted.push(path),
+                Err(cause) if path == metadata_dir => {
+                    return Err(Fault::MetadataDirectory { path, cause });
+                }
+                // `LogDirs::open` reports this fault.
+                Err(_) => {}
+            }
+        }
+        let is_empty = found.unformatted.iter().any(|path| path == metadata_dir)
+            && !Disk.exists(&metadata_dir.join(METADATA_LOG_DIR));
+        if is_empty && found.cluster_id().is_some() {
+            return Err(Fault::MissingMetadata(metadata_dir.to_owned()));
+        }
+        for path in log_dirs.iter().filter(|path| *path != metadata_dir) {
+            let other = path.join(METADATA_LOG_DIR);
+            if Disk.exists(&other) {
+                return Err(Fault::MisplacedMetadata(other, metadata_dir.to_owned()));
+            }
+        }
+        Ok(found)
+    }
+
+    fn is_readable(&self, dir: &Path) -> bool {
+        let formatted = self.formatted.iter().map(|(path, _)| path);
+        formatted.chain(&self.unformatted).any(|path| path == dir)
+    }
+
+    /// The first directory that has a cluster id, and that id.
+    fn cluster_id(&self) -> Option<(&PathBuf, &String)> {
+        let mut formatted = self.formatted.iter();
+        formatted.find_map(|(path, found)| Some((path, found.cluster_id.as_ref()?)))
+    }
+
+    fn check_identities(&self, node_id: i32) -> Result<(), Fault> {
+        let cluster_id = self.cluster_id().map(|(_, id)| id.clone());
+        let identity = NodeIdentity {
+            cluster_id: cluster_id.unwrap_or_default(),
+            node_id,
+        };
+        for (path, found) in &self.formatted {
+            if let Some(message) = identity_mismatch(found, path, &identity) {
+                let path = path.clone();
+                let fault = log::fault::Fault::Foreign { path, message };
+                return Err(Fault::LogDirectory(fault));
+            }
+        }
+        Ok(())
+    }
+
+    /// Only brokers with ZooKeeper write version 0 of `meta.properties`.
+    fn check_no_zookeeper_data(&self) -> Result<(), Fault> {
+        for (path, _) in &self.formatted {
+            let bytes = Disk.read(&path.join(META_PROPERTIES)).unwrap_or_default();
+            let text = String::from_utf8_lossy(&bytes);
+            if text.lines().any(|line| line.trim() == "version=0") {
+                return Err(Fault::ZooKeeperData(path.clone()));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn check_spelling(
+    config: &BrokerConfig,
+    membership: Membership,
+    found: &FoundDirectories,
+) -> Result<(), Fault> {
+    let refuse = |options, stake| match config.find_misspelling(options) {
+        Some(misspelling) => Err(Fault::Misspelled(misspelling, stake)),
+        None => Ok(()),
+    };
+    let is_member = membership != Membership::Alone;
+    refuse(ACCESS_OPTIONS, "without it more clients could connect")?;
+    if is_member || !found.unformatted.is_empty() {
+        let stake = "without it the node could start on the wrong directory";
+        refuse(DIRECTORY_OPTIONS, stake)?;
+    }
+    if is_member {
+        refuse(DURABILITY_OPTIONS, "without it records could be lost")?;
+    }
+    Ok(())
+}
+
+fn check_formatting(
+    config: &BrokerConfig,
+    membership: Membership,
+    found: &FoundDirectories,
+) -> Result<(), Fault> {
+    let of_logs = config.data_dirs().into_iter().map(|dir| ("log.dirs", dir));
+    let of_metadata = config.metadata_log_dir.clone();
+    for (option, value) in of_logs.chain(of_metadata.map(|dir| ("metadata.log.dir", dir))) {
+        let Some(why) = unexpanded_part(&value) else {
+            continue;
+        };
+        if found.unformatted.contains(&absolute(&value)) {
+            return Err(Fault::Unexpanded { option, value, why });
+        }
+        warn!(
+            "{option} has the value {value}, in which {why}; a directory of that name has the data"
+        );
+    }
+    let Some(dir) = found.unformatted.first().cloned() else {
+        return Ok(());
+    };
+    if !config.auto_format_enable {
+        return Err(Fault::FormattingDisabled(dir));
+    }
+    // A controller stores nothing but the metadata.
+    let needs_log_dirs = config.roles.broker || config.metadata_log_dir.is_none();
+    let is_needed = |option: &&str| match *option {
+        "log.dirs" => needs_log_dirs,
+        option => option == "node.id",
+    };
+    match config.implied.iter().copied().find(is_needed) {
+        Some(option) if membership != Membership::Alone => Err(Fault::ImpliedOption {
+            option,
+            dir,
+            cause: config.find_misspelling(&[option]),
+        }),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// The cluster id of a formatted directory, else that of `cluster.id` or of the variable
+/// `CLUSTER_ID`. The only voter can also create one.
+fn choose_cluster_id(
+    config: &BrokerConfig,
+    membership: Membership,
+    found: &FoundDirectories,
+) -> Result<String, Fault> {
+    let option = config.given.get("cluster.id").map(|id| id.trim());
+    let given = option.or(config.cluster_id_variable.as_deref());
+    let given = given.filter(|id| !id.is_empty()).map(str::to_owned);
+    match (found.cluster_id(), given) {
+        (Some((dir, stored)), Some(configured)) if *stored != configured => {
+            // The image sets the variable to a default, which contradicts nothing.
+            if option.is_some() && membership != Membership::Alone {
+                return Err(Fault::OtherCluster {
+                    dir: dir.clone(),
+                    configured,
+                    stored: stored.clone(),
+                });
+            }
+            let dir = dir.display();
+            warn!("the cluster id {configured} is ignored: {dir} belongs to the cluster {stored}");
+            Ok(stored.clone())
+        }
+        (Some((_, stored)), _) => Ok(stored.clone()),
+        (None, Some(value)) => match unexpanded_part(&value) {
+            Some(why) => Err(Fault::Unexpanded {
+                option: "cluster.id",
+                value,
+                why,
+            }),
+            None => Ok(value),
+        },
+        (None, None) if membership.is_only_voter() => Ok(random::random_uuid().to_string()),
+        (None, None) => Err(Fault::NoClusterId(config.find_misspelling(&["cluster.id"]))),
+    }
+}
+
+/// Names the defaults of a single node that a member of a cluster runs with.
+fn warn_of_defaults(config: &BrokerConfig) {
+    for &option in &config.implied {
+        let value = match option {
+            "log.dirs" if !config.roles.broker && config.metadata_log_dir.is_some() => continue,
+            "log.dirs" => config.data_dirs().join(","),
+            _ => config.value_text(option).unwrap_or_default(),
+        };
+        warn!("{option} is not set, so this member of a cluster uses {value}");
+    }
+    for option in ["default.replication.factor", "min.insync.replicas"] {
+        if !config.given.contains_key(option) {
+            info!("{option} is not set in the options of this node; its default is 1");
+        }
+    }
+}
+
+/// Whether a directory contains one whose name ends in the number of a partition.
+fn has_logs(dir: &Path) -> bool {
+    let is_log = |name: &str| {
+        name.rsplit_once('-')
+            .is_some_and(|(_, it)| it.parse::<u32>().is_ok())
+    };
+    let entries = Disk.list(dir).unwrap_or_default();
+    entries.iter().any(|entry| is_log(&entry.name))
+}
+
+fn absolute(path: &str) -> PathBuf {
+    Disk.absolute(path.as_ref())
+}
