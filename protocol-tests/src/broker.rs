@@ -165,6 +165,12 @@ impl Broker {
         self.settings.push((key.to_owned(), value.to_owned()));
     }
 
+    /// Replaces all of `server.properties` from the next start on.
+    pub fn set_properties(&mut self, text: &str) {
+        self.cluster_properties = Some(text.to_owned());
+        self.settings.clear();
+    }
+
     /// From the next start on, the clients need TLS. `client_auth` is the value of `ssl.client.auth`;
     /// with `required`, the clients have a certificate.
     pub fn use_tls(&mut self, client_auth: &str) {
