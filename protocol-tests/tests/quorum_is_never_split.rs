@@ -102,6 +102,36 @@ fn an_empty_voter_does_not_acknowledge_a_deposed_leader() {
 }
 
 #[test]
+fn an_empty_voter_joins_over_distant_links() {
+    let mut cluster = start_with_links(&[CONTROLLER; 3], &[]);
+    let [emptied, _] = others(&cluster, cluster.active_controller());
+    cluster.kill(emptied);
+    remove_disk(&cluster, emptied);
+    for link in cluster.links_of(emptied) {
+        link.set_delay(Duration::from_millis(100));
+    }
+    cluster.launch(&[emptied]);
+    cluster.wait_until("the voter copies the log", || {
+        !first_segment(&cluster, emptied).is_empty()
+    });
+}
+
+#[test]
+fn a_broker_that_runs_during_a_rebuild_deletes_no_log() {
+    let mut cluster = Cluster::start(&[CONTROLLER, CONTROLLER, CONTROLLER, BROKER], &[]);
+    cluster.stop(1);
+    cluster.create_topic_on("lost", &[&[4]], &[]);
+    write(cluster.node(4), "lost", b"kept\n");
+    rebuild(cluster.node(1), &["--execute"]).expect_success();
+    cluster.launch(&[1]);
+    let (_, output) = cluster.node_mut(4).wait_for_exit();
+    assert!(output.contains("the quorum was rebuilt while"), "{output}");
+    cluster.restart(4);
+    let stray = with_suffix(paths_in(&cluster.node(4).log_dir()), "-stray");
+    assert_eq!(stray.len(), 1);
+}
+
+#[test]
 fn two_empty_nodes_wait_for_the_third_instead_of_founding_a_cluster() {
     let mut cluster = Cluster::start(&[BOTH; 3], QUICK_FAILOVER);
     cluster.create_topic("t", 1, 3, &[]);

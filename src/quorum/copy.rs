@@ -7,7 +7,6 @@ use std::path::Path;
 use super::fault::{Fault, IoContext};
 use super::metadata_loader::{ImagePublisher, MetadataLoader};
 use super::open::PARTITION_DIR;
-use super::origin::LogOrigin;
 use super::scan::{self, ExpectedBatch};
 use super::segment::{file_name, offset_in_file_name};
 use super::snapshot::{self, SnapshotContent, SnapshotId};
@@ -37,7 +36,8 @@ pub(crate) struct MetadataCopy {
     pub(crate) damage: Vec<String>,
     /// The newest leader epoch that the node has seen.
     pub(super) epoch: i32,
-    pub(super) origin: LogOrigin,
+    /// The number of rebuilds that the node has seen.
+    pub(super) rebuilds: i32,
     pub(super) voter_info: VoterInfo,
     /// The leader epoch and the checksum of each batch, by its end offset.
     batches: HashMap<i64, (i32, u32)>,
@@ -77,7 +77,7 @@ impl MetadataCopy {
             is_catching_up: state.is_catching_up,
             damage,
             epoch: epoch.max(position.id.epoch),
-            origin: state.origin,
+            rebuilds: state.newest_rebuild,
             voter_info,
             batches: reader.batches,
         })

@@ -109,7 +109,8 @@ async fn run_voter(
             return;
         }
     };
-    let elections = Elections::new(raft.clone(), shared.clone(), peers.clone());
+    let tasks = Tasks::new();
+    let elections = Elections::new(raft.clone(), shared.clone(), peers.clone(), tasks.clone());
     let (requests, queued) = mpsc::channel(QUEUED_REQUESTS_MAX);
     let running = RunningVoter {
         raft,
@@ -127,7 +128,6 @@ async fn run_voter(
         proposals,
         ..
     } = &running;
-    let tasks = Tasks::new();
     tasks.spawn(
         "metadata-journal",
         journal::run_proposals(raft.clone(), proposals.clone(), tasks.clone()),

@@ -31,6 +31,7 @@ use super::pre_vote::{LogEnd, LostPromises, PreVoteTally};
 use super::shared::Shared;
 use super::wire::{PreVoteRequest, PreVoteResponse, VoterRequest};
 use crate::base::NodeId;
+use crate::os::tasks::Tasks;
 use crate::os::{clock, random};
 
 /// The time between the first pre-votes of two voters that lose their leader at the same moment.
@@ -45,6 +46,7 @@ pub(super) struct Elections {
     raft: Raft<RaftTypes>,
     shared: Arc<Shared>,
     peers: Peers,
+    tasks: Tasks,
     contact: watch::Sender<Option<LeaderContact>>,
     /// Until then, this voter leaves the election to a candidate that it has approved.
     yields_until: Mutex<Instant>,
@@ -64,12 +66,18 @@ struct LeaderContact {
 }
 
 impl Elections {
-    pub(super) fn new(raft: Raft<RaftTypes>, shared: Arc<Shared>, peers: Peers) -> Self {
+    pub(super) fn new(
+        raft: Raft<RaftTypes>,
+        shared: Arc<Shared>,
+        peers: Peers,
+        tasks: Tasks,
+    ) -> Self {
         Self {
             old_votes_void_at: clock::now() + shared.settings.timeouts.request,
             raft,
             shared,
             peers,
+            tasks,
             contact: watch::Sender::new(None),
             yields_until: clock::now().into(),
             pre_vote_due: Notify::new(),
@@ -143,12 +151,13 @@ impl Elections {
             offset: request.end_offset,
         };
         let state = self.shared.voter_state.lock();
-        let rebuilds = request.header.rebuilds.cmp(&state.origin().rebuilds);
+        let is_rebuilt = request.header.rebuilds > state.origin().rebuilds;
+        let is_given_up = state.is_given_up(request.header.log_origin());
         let (may_elect, is_passive) = (state.may_elect(candidate), state.is_passive());
         drop(state);
-        let replaces_leader = rebuilds.is_gt() && !response.is_catching_up;
+        let replaces_leader = is_rebuilt && !response.is_catching_up;
         let is_eligible =
-            (response.leader < 0 || replaces_leader) && candidate >= own && rebuilds.is_ge();
+            (response.leader < 0 || replaces_leader) && candidate >= own && !is_given_up;
         response.granted = is_eligible && may_elect;
         let (sender, this_node) = (NodeId(request.candidate), self.shared.settings.node_id);
         if is_eligible && (may_elect || is_passive) && (candidate > own || sender < this_node) {
@@ -174,7 +183,9 @@ impl Elections {
         let (log_end, epoch) = (self.log_end(), self.epoch());
         let state = self.shared.voter_state.lock();
         PreVoteResponse {
-            granted: leader.is_none() && state.may_elect(log_end),
+            granted: leader.is_none()
+                && state.may_elect(log_end)
+                && !state.is_given_up(state.origin()),
             leader: leader.map_or(-1, |id| id.0),
             end_offset: log_end.offset,
             is_catching_up: state.is_catching_up(),
@@ -307,6 +318,11 @@ impl Elections {
                 .into_iter()
                 .for_each(|it| self.peers.record_silence(it));
         }
+        if !responses.is_empty() {
+            // On a distant link, only a connection that stays open is quick enough for the next round.
+            let rest = responses.for_each(|_| std::future::ready(()));
+            self.tasks.spawn_until_stopped("late-pre-votes", rest);
+        }
         if own.is_catching_up
             && let Some(promises) = tally.lost_promises(&own, began >= self.old_votes_void_at)
         {
@@ -315,26 +331,26 @@ impl Elections {
         tally
     }
 
-    async fn request_pre_vote(
+    fn request_pre_vote(
         &self,
         voter: NodeId,
-    ) -> (NodeId, Result<PreVoteResponse, RequestError>) {
-        let log_end = self.log_end();
+    ) -> impl Future<Output = (NodeId, Result<PreVoteResponse, RequestError>)> + use<> {
+        let (log_end, peers) = (self.log_end(), self.peers.clone());
         let request = VoterRequest::PreVote(PreVoteRequest {
             cluster_id: self.shared.settings.cluster_id.clone(),
             candidate: self.shared.settings.node_id.0,
             last_epoch: log_end.epoch,
             end_offset: log_end.offset,
-            header: self.peers.header(voter, self.peers.recent_directory(voter)),
+            header: peers.header(voter, peers.recent_directory(voter)),
         });
-        let record_directory = |response: &PreVoteResponse| {
-            self.peers.record_directory(voter, response.directory);
-            Ok(())
-        };
-        let response = self
-            .peers
-            .send(voter, request.encode(), 0, record_directory);
-        (voter, response.await)
+        async move {
+            let record_directory = |response: &PreVoteResponse| {
+                peers.record_directory(voter, response.directory);
+                Ok(())
+            };
+            let response = peers.send(voter, request.encode(), 0, record_directory);
+            (voter, response.await)
+        }
     }
 
     fn learn(&self, promises: LostPromises, tally: &PreVoteTally) {

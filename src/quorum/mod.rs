@@ -98,7 +98,7 @@ pub(crate) use fetches::{FETCH_BYTES_MAX, Fetched};
 pub(crate) use journal::QuorumJournal;
 pub(crate) use metadata_loader::{ImageUpdate, ImageUpdates, PublishedImage};
 pub(crate) use peers::VoterTransport;
-pub(crate) use rebuild::Rebuild;
+pub(crate) use rebuild::{Rebuild, spans_rebuild};
 pub(crate) use rejection::RejectedRequest;
 pub(crate) use retention::Retention;
 pub(crate) use settings::{Settings, Timeouts};

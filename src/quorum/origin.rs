@@ -3,8 +3,6 @@
 //! The cluster id is an option, so two quorums can be founded with it. Raft would take the log of one
 //! for an outdated copy of the other's and overwrite it.
 
-use std::cmp::Ordering;
-
 use serde::{Deserialize, Serialize};
 
 /// How a metadata log began.
@@ -36,12 +34,12 @@ impl LogOrigin {
         self.id != 0
     }
 
-    /// `Greater` if this log replaces the other one, `Equal` if both may have the same history, and
-    /// `None` if neither may overwrite the other.
-    pub(super) fn compare(self, other: Self) -> Option<Ordering> {
-        let order = self.rebuilds.cmp(&other.rebuilds);
-        let differ = self.is_known() && other.is_known() && self.id != other.id;
-        (order.is_ne() || !differ).then_some(order)
+    /// Whether two logs have different histories, and no rebuild has chosen between them.
+    pub(super) fn conflicts_with(self, other: Self) -> bool {
+        self.rebuilds == other.rebuilds
+            && self.is_known()
+            && other.is_known()
+            && self.id != other.id
     }
 }
 
@@ -52,17 +50,16 @@ mod tests {
     #[test]
     fn logs_with_different_first_batches_do_not_replace_each_other() {
         let (one, other) = (LogOrigin::of_first_batch(0), LogOrigin::of_first_batch(7));
-        assert_eq!(one.compare(other), None);
-        assert_eq!(one.compare(one), Some(Ordering::Equal));
-        assert_eq!(one.compare(LogOrigin::default()), Some(Ordering::Equal));
+        assert!(one.conflicts_with(other));
+        assert!(!one.conflicts_with(one));
+        assert!(!one.conflicts_with(LogOrigin::default()));
     }
 
     #[test]
     fn a_rebuilt_log_replaces_earlier_ones_but_not_another_rebuild() {
         let rebuilt = LogOrigin::unique(1, [2; 16]);
         let earlier = LogOrigin::of_first_batch(7);
-        assert_eq!(rebuilt.compare(earlier), Some(Ordering::Greater));
-        assert_eq!(earlier.compare(rebuilt), Some(Ordering::Less));
-        assert_eq!(rebuilt.compare(LogOrigin::unique(1, [4; 16])), None);
+        assert!(!rebuilt.conflicts_with(earlier));
+        assert!(rebuilt.conflicts_with(LogOrigin::unique(1, [4; 16])));
     }
 }

@@ -25,6 +25,11 @@ const OFFSET_GAP: i64 = 1_000_000_000;
 /// The same for the epochs of the quorum and of partitions.
 const EPOCH_GAP: i32 = 100_000;
 
+/// Whether a rebuild lies between two metadata images with these end offsets.
+pub(crate) fn spans_rebuild(earlier_offset: i64, later_offset: i64) -> bool {
+    later_offset - earlier_offset > OFFSET_GAP / 2
+}
+
 /// The copy with which a quorum continues.
 pub(crate) struct Rebuild<'a> {
     pub(crate) chosen: &'a MetadataCopy,
@@ -62,9 +67,10 @@ impl Rebuild<'_> {
         let records = self.records();
         snapshot::write(disk, &dir, id, &header, &records, header.last_timestamp)?;
         let former = set_other_files_aside(disk, &dir, id)?;
-        let rebuilds = self.highest(|copy| copy.origin.rebuilds) + 1;
+        let rebuilds = self.highest(|copy| copy.rebuilds) + 1;
         let state = VoterFile {
             is_catching_up: false,
+            newest_rebuild: rebuilds,
             origin: LogOrigin::unique(rebuilds, random::random_uuid().0),
         };
         state.write(disk, &dir)?;

@@ -49,7 +49,7 @@ pub(crate) enum RejectedRequest {
     Origin,
     #[error("the metadata logs of sender and receiver differ in committed records; {WAY_OUT}")]
     Diverged,
-    #[error("the receiver has a rebuilt metadata log, which replaces that of the sender")]
+    #[error("the quorum was rebuilt, and the rebuilt metadata log replaces that of the sender")]
     Rebuilt,
     /// The sender's Raft index for a batch belongs to another offset in this log.
     #[error("the logs differ: batch {index} of the sender ends at offset {theirs}; {WAY_OUT}")]

@@ -1,7 +1,6 @@
 //! Checks and executes the requests of other voters, one after the other on the quorum's thread.
 //! openraft and the log store trust their input, so nothing reaches them unchecked.
 
-use std::cmp::Ordering;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -89,15 +88,7 @@ impl VoterRequests<'_> {
     fn decode_and_check(&self, message: &[u8]) -> Result<VoterRequest, RejectedRequest> {
         let request = VoterRequest::decode(message)?;
         self.check_parties(&request)?;
-        let own_origin = self.shared.voter_state.lock().origin();
-        match request.header().log_origin().compare(own_origin) {
-            None => return Err(RejectedRequest::Origin),
-            // An empty voter knows no origin, and needs the responses to its pre-votes.
-            Some(Ordering::Less) if !matches!(request, VoterRequest::PreVote(_)) => {
-                return Err(RejectedRequest::Rebuilt);
-            }
-            Some(_) => {}
-        }
+        self.check_origin(&request)?;
         if !request.has_possible_numbers() {
             return Err(RejectedRequest::Invalid(
                 "its epochs and offsets contradict each other",
@@ -112,6 +103,19 @@ impl VoterRequests<'_> {
             });
         }
         Ok(request)
+    }
+
+    fn check_origin(&self, request: &VoterRequest) -> Result<(), RejectedRequest> {
+        let origin = request.header().log_origin();
+        let mut state = self.shared.voter_state.lock();
+        if origin.conflicts_with(state.origin()) {
+            return Err(RejectedRequest::Origin);
+        }
+        // An empty voter knows no origin, and needs the responses to its pre-votes.
+        if state.is_given_up(origin) && !matches!(request, VoterRequest::PreVote(_)) {
+            return Err(RejectedRequest::Rebuilt);
+        }
+        Ok(state.origin_seen(origin)?)
     }
 
     /// Checks that the request is meant for this voter, and comes from another one of its quorum.
@@ -129,7 +133,10 @@ impl VoterRequests<'_> {
                 let meant = header.receiver;
                 return Err(RejectedRequest::Receiver { meant, actual });
             }
-            if header.voters != ours {
+            // Voters in the log may have changed, and the leader then sends the newer ones.
+            let log = self.shared.log.lock();
+            let are_in_log = log.voter_history().newest().from_records && log.end_offset() > 0;
+            if header.voters != ours && !are_in_log {
                 let theirs = header.voters.iter().copied().take(64).collect();
                 return Err(RejectedRequest::Voters { theirs, ours });
             }
@@ -214,8 +221,10 @@ impl VoterRequests<'_> {
         let response = self.raft.append_entries(append).await;
         let response = response.map_err(consensus_fault)?;
         if response == AppendEntriesResponse::Success && last.is_some() {
-            // A transfer that the leader has given up no longer needs its memory.
-            *self.fragments.lock() = Reassembly::default();
+            if !request.batches.is_empty() {
+                // The leader has given up any other transfer. It sends heartbeats during one.
+                *self.fragments.lock() = Reassembly::default();
+            }
             self.adopt_origin(&request.header)?;
             if has_all_committed {
                 self.shared.voter_state.lock().caught_up()?;

@@ -28,6 +28,8 @@ const COMMITTED_FILE: &str = "quorum-committed";
 pub(super) struct VoterFile {
     pub(super) is_catching_up: bool,
     pub(super) origin: LogOrigin,
+    /// The most rebuilds of any voter's log. A log with fewer was given up and must not lead again.
+    pub(super) newest_rebuild: i32,
 }
 
 impl VoterFile {
@@ -83,7 +85,7 @@ impl VoterState {
         if end == 0 {
             state.store(VoterFile {
                 is_catching_up: true,
-                origin: LogOrigin::default(),
+                ..VoterFile::default()
             })?;
         }
         if committed_offset > end {
@@ -138,6 +140,19 @@ impl VoterState {
     /// Whether a candidate with this log has every record that this voter may have lost.
     pub(super) fn may_elect(&self, candidate: LogEnd) -> bool {
         !self.is_passive() && self.lost_promises.is_none_or(|it| candidate >= it.log_end)
+    }
+
+    /// Whether a rebuild has replaced the logs with this origin.
+    pub(super) fn is_given_up(&self, origin: LogOrigin) -> bool {
+        origin.rebuilds < self.stored.newest_rebuild
+    }
+
+    /// Records the origin of another voter's log.
+    pub(super) fn origin_seen(&mut self, origin: LogOrigin) -> Result<(), Fault> {
+        self.store(VoterFile {
+            newest_rebuild: self.stored.newest_rebuild.max(origin.rebuilds),
+            ..self.stored
+        })
     }
 
     pub(super) fn start_catching_up(&mut self) -> Result<(), Fault> {

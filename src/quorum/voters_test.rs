@@ -16,13 +16,15 @@ use crate::os::clock;
 use crate::os::disk::{Disk, TempDir};
 use crate::os::random::TestRng;
 use crate::os::tasks::Tasks;
+use crate::protocol::records::checksum::crc32c;
 
 use super::peers::{RequestError, ResponseFuture, VoterTransport, decode_response};
 use super::quorum_test::option_record;
 use super::voter_state::VoterFile;
 use super::wire::{
-    self, AppendBatchesRequest, AppendBatchesResponse, GrantVoteRequest, GrantVoteResponse,
-    LogPosition, PreVoteResponse, RequestHeader, VoteState, VoterRequest,
+    self, AppendBatchesRequest, AppendBatchesResponse, FragmentRequest, FragmentResponse,
+    GrantVoteRequest, GrantVoteResponse, LogPosition, PreVoteResponse, RequestHeader, VoteState,
+    VoterRequest,
 };
 use super::{Quorum, Settings, control};
 
@@ -383,6 +385,47 @@ async fn a_restarted_voter_keeps_committed_batches_from_a_leader_with_another_hi
     assert!(voters.refusal_of(request).await.contains("two quorums"));
     voters.stop(1).await;
     assert_eq!(read_log(dir.path(), 1), first_append().batches);
+}
+
+#[tokio::test]
+async fn a_log_that_a_rebuild_has_replaced_never_leads_again() {
+    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    voters.start_first_voter(dir.path(), 0, 0).await;
+    voters.commit_first_batches().await;
+    // The rebuilt leader sends only a heartbeat before it is lost.
+    let mut heartbeat = first_append();
+    (heartbeat.header, heartbeat.batches) = (header(), Bytes::new());
+    (heartbeat.header.rebuilds, heartbeat.vote.epoch) = (1, 100);
+    voters.append_to_first_voter(heartbeat).await.unwrap();
+    voters.restart_first_voter(dir.path()).await;
+    assert!(!voters.gets_vote(101, second_batch()).await);
+    voters.stop(1).await;
+}
+
+#[tokio::test]
+async fn heartbeats_do_not_interrupt_a_request_in_fragments() {
+    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    voters.start_first_voter(dir.path(), 0, 0).await;
+    voters.commit_first_batches().await;
+    let whole = VoterRequest::Append(first_append()).encode();
+    let mut response = FragmentResponse::default();
+    for (position, part) in (0..).step_by(40).zip(whole.chunks(40)) {
+        let fragment = VoterRequest::Fragment(FragmentRequest {
+            vote: first_append().vote,
+            size: whole.len().try_into().unwrap(),
+            checksum: crc32c(&whole).into(),
+            position,
+            bytes: whole.slice_ref(part),
+            ..Default::default()
+        });
+        let sent = voters.send_to_first_voter(fragment.encode()).await;
+        response = decode_response(&sent.unwrap()).unwrap();
+        let mut heartbeat = committed_append();
+        (heartbeat.before, heartbeat.batches) = (second_batch(), Bytes::new());
+        voters.append_to_first_voter(heartbeat).await.unwrap();
+    }
+    assert!(!response.response.is_empty());
+    voters.stop(1).await;
 }
 
 #[tokio::test]

@@ -25,7 +25,7 @@ use crate::metadata::changes::Changes;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::os::tasks::{self, Tasks};
-use crate::quorum::{ImageUpdate, ImageUpdates, PublishedImage};
+use crate::quorum::{ImageUpdate, ImageUpdates, PublishedImage, spans_rebuild};
 use crate::replica::manager::ReplicaManager;
 use crate::security::config_providers;
 use crate::security::tls::TlsListeners;
@@ -80,6 +80,12 @@ impl Publisher {
                 let Some(ImageUpdate { published, changes }) = update else {
                     return;
                 };
+                let applied = self.handler_metadata.borrow().end_offset;
+                if self.broker.is_some() && spans_rebuild(applied, published.end_offset) {
+                    // As an update, the rebuild would delete the logs that its metadata lacks.
+                    error!("the quorum was rebuilt while this broker was running; start it again");
+                    return group.stop();
+                }
                 self.publish(published, changes).await;
             }
         });

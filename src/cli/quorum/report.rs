@@ -122,9 +122,8 @@ fn differences(other: &MetadataImage, chosen: &MetadataImage) -> Vec<String> {
             let name = || format!("{}-{index}", topic.name);
             match topic.partitions.get(index) {
                 None => lost.push(name()),
-                Some(ours) if ours != theirs && theirs.partition_epoch >= ours.partition_epoch => {
-                    outdated.push(name());
-                }
+                // The epochs of a divided quorum do not show which side is newer.
+                Some(ours) if ours != theirs => outdated.push(name()),
                 Some(_) => {}
             }
         }
@@ -152,7 +151,7 @@ fn differences(other: &MetadataImage, chosen: &MetadataImage) -> Vec<String> {
         ("topics", topics),
         ("partitions", lost),
         (
-            "later leaders, ISRs or replicas, and so perhaps acknowledged records, of",
+            "other leaders, ISRs or replicas, and so perhaps acknowledged records, of",
             outdated,
         ),
         ("other options of", options.collect()),
