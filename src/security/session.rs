@@ -46,10 +46,6 @@ impl SessionEnd {
     pub(crate) fn watch(&self) -> watch::Receiver<()> {
         self.0.get_or_init(watch::Sender::default).subscribe()
     }
-
-    pub(crate) fn is_watched(&self) -> bool {
-        self.0.get().is_some()
-    }
 }
 
 /// The time before which no request of a connection waits for the election of this node.
