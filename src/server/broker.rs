@@ -83,6 +83,7 @@ impl Broker {
 
         let image = node.applied.borrow().image.clone();
         unsupported::warn_of_unsupported_features(config, &image);
+        unsupported::warn_of_overridden_min_isr(config, &image);
         let (loading, known) = (replicas.clone(), image.clone());
         let loaded = tasks::spawn_blocking(move || loading.load_logs(&known)).await;
         loaded.map_err(|_| Fault::Option("opening the logs crashed, which is a bug".into()))?;

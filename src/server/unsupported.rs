@@ -8,7 +8,7 @@ use tracing::warn;
 use super::fault::Fault;
 use crate::config::{BrokerConfig, SecurityProtocol};
 use crate::metadata::image::MetadataImage;
-use crate::metadata::image::configs::ResourceType;
+use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::metadata::image::quotas::QuotaEntity;
 use crate::security::principal::Principal;
 
@@ -62,6 +62,22 @@ pub(super) fn warn_of_unsupported_features(config: &BrokerConfig, image: &Metada
     let in_metadata = unsupported_metadata(image);
     for unsupported_feature in of_options.chain(in_metadata) {
         warn!("{unsupported_feature}");
+    }
+}
+
+/// The first controller of a cluster stores its `min.insync.replicas` in the metadata, as in Kafka.
+/// An operator who raises the option in the file later would rely on a guarantee that does not hold.
+pub(super) fn warn_of_overridden_min_isr(config: &BrokerConfig, image: &MetadataImage) {
+    let (name, own) = ("min.insync.replicas", config.min_insync_replicas);
+    let stored = image.configs.option_value(&Resource::all_brokers(), name);
+    if let Some(stored) = stored.and_then(|it| it.parse::<i32>().ok())
+        && stored < own
+    {
+        warn!(
+            "{name}={own} is not applied, because the metadata of the cluster has {stored}; to change \
+             that, run `barnabas configs --alter --entity-type brokers --entity-default \
+             --add-config {name}={own}`"
+        );
     }
 }
 
