@@ -174,7 +174,9 @@ fn one_node_grows_to_three_that_were_started_first() {
     wait_for_log(cluster.node(2), PASSIVE);
     cluster.stop(1);
     set_voters(&mut cluster, 1, &[1, 2, 3]);
+    cluster.node_mut(1).set_option("min.insync.replicas", "2");
     cluster.start_all();
+    wait_for_log(cluster.node(1), "min.insync.replicas=2 is not applied");
     assert_eq!(read(cluster.node(3), "t"), b"kept\n");
 }
 

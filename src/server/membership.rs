@@ -75,7 +75,8 @@ pub(crate) enum Fault {
     },
     #[error(
         "node {node} is one of the voters {} of its metadata log, but process.roles lacks the role \
-         controller. Restore process.roles and controller.quorum.voters.",
+         controller. Restore process.roles and controller.quorum.voters. If the quorum was rebuilt \
+         without this node, move __cluster_metadata-0 out of its data directory.",
         list(.stored)
     )]
     VoterAsBroker { node: NodeId, stored: VoterIds },

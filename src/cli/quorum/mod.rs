@@ -91,6 +91,12 @@ fn rebuild(args: RebuildArgs) -> Result<(), String> {
         );
     }
     let own_dir = data_dir(config.metadata_dir().unwrap_or_default().as_ref());
+    if !Disk.exists(&own_dir) {
+        let dir = own_dir.display();
+        return Err(format!(
+            "{dir} does not exist: correct log.dirs, or create the directory for a new disk"
+        ));
+    }
     let chosen = args
         .from
         .as_deref()
@@ -123,7 +129,7 @@ fn rebuild(args: RebuildArgs) -> Result<(), String> {
         print("Nothing was changed. Stop all nodes, and repeat the command with --execute.");
         return Ok(());
     }
-    // The lock shows that the node is stopped. A new directory is formatted.
+    // The lock shows that the node is stopped. An empty directory is formatted.
     let locked = LockedDir::lock(Disk, &own_dir, &identity).map_err(|why| why.to_string())?;
     let former = rebuild.write(Disk, &own_dir, locked.id());
     let former = former.map_err(|why| why.to_string())?;
