@@ -1,9 +1,11 @@
 //! Sends requests to the leaders of partitions on other brokers.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kafka_protocol::protocol::Request;
+use parking_lot::Mutex;
 use tracing::debug;
 
 use crate::base::NodeId;
@@ -16,11 +18,15 @@ pub(crate) type ImageSource = Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;
 
 /// The interval at which a waiting request checks whether its receiver was fenced.
 const FENCING_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// A change of leader explains refusals for less than this time.
+const RECONNECT_AFTER_REFUSALS: Duration = Duration::from_secs(1);
 
 pub(super) struct LeaderConnections {
     pub(super) pool: ConnectionPool,
     pub(super) image: ImageSource,
     pub(super) timeout: Duration,
+    /// The first time at which each broker has denied to lead, on its present connections.
+    pub(super) first_refusals: Mutex<BTreeMap<NodeId, Instant>>,
 }
 
 impl LeaderConnections {
@@ -42,6 +48,16 @@ impl LeaderConnections {
                 response.inspect_err(|error| debug!(%error, "a request to a broker has failed")).ok()
             }
             () = fenced => None,
+        }
+    }
+
+    /// Records that a broker has denied to lead a partition. If that happens again later, its
+    /// connections are closed: they may lead to another broker, which had its address for a moment.
+    pub(super) fn record_refusal(&self, leader: NodeId) {
+        let (now, mut first_refusals) = (clock::now(), self.first_refusals.lock());
+        if now - *first_refusals.entry(leader).or_insert(now) >= RECONNECT_AFTER_REFUSALS {
+            first_refusals.remove(&leader);
+            self.pool.disconnect(leader);
         }
     }
 

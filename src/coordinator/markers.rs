@@ -124,7 +124,19 @@ impl MarkerWriter {
             .await
             .unwrap_or_default();
         let mut done = BTreeSet::new();
+        let not_led = [
+            ErrorCode::NotLeaderOrFollower,
+            ErrorCode::UnknownTopicOrPartition,
+        ]
+        .map(ErrorCode::code);
         for topic in response.markers.iter().flat_map(|marker| &marker.topics) {
+            if topic
+                .partitions
+                .iter()
+                .any(|it| not_led.contains(&it.error_code))
+            {
+                self.leaders.record_refusal(leader);
+            }
             let results = topic
                 .partitions
                 .iter()

@@ -69,6 +69,7 @@ impl TxnCoordinator {
             pool: ConnectionPool::new(connector.clone(), client_id),
             image: image.clone(),
             timeout: time(config.request_timeout_ms),
+            first_refusals: Default::default(),
         };
         let leaders = connections(format!("broker-{node}-txn-marker-sender"));
         let coordinators = connections(format!("AddPartitionsManager-client-{node}"));
@@ -228,6 +229,12 @@ impl TxnCoordinator {
                     result.partition_error_code,
                 );
             }
+        }
+        if codes
+            .values()
+            .any(|code| *code == ErrorCode::NotCoordinator.code())
+        {
+            self.coordinators.record_refusal(leader);
         }
         let found = request
             .partitions

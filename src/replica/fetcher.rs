@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -32,6 +32,10 @@ use crate::protocol::follower_fetch::{self, Fetched, FollowerPosition, FollowerS
 /// How long a new partition waits for the current response. A busy leader responds in this time,
 /// which saves a new connection.
 const ABANDON_DELAY: Duration = Duration::from_millis(1);
+
+/// A leader that refuses all partitions for this long gets a new connection. The present one may
+/// lead to another broker, which had the leader's address when it was opened.
+const RECONNECT_AFTER_REFUSALS: Duration = Duration::from_secs(1);
 
 /// The number of partitions that wait for the disk at once. After a change of leader, each of them
 /// syncs its leader epochs.
@@ -69,6 +73,8 @@ pub(super) struct Fetcher {
     session: FollowerSession,
     /// The delays after requests that failed as a whole.
     backoff: Backoff,
+    /// Since when the connection has served no partition.
+    refused_since: Option<Instant>,
 }
 
 struct Followed {
@@ -105,6 +111,7 @@ impl Fetcher {
             connection: None,
             session: FollowerSession::default(),
             backoff: Backoff::default(),
+            refused_since: None,
         }
     }
 
@@ -123,8 +130,23 @@ impl Fetcher {
             if positions.is_empty() {
                 self.pause(wait_max).await;
             } else if let Some(results) = self.fetch(positions, wait_max).await {
+                let is_refusal = results.values().any(|it| matches!(it, Fetched::Refused(_)));
                 self.apply_results(results).await;
+                self.reconnect_if_refused(is_refusal);
             }
+        }
+    }
+
+    fn reconnect_if_refused(&mut self, is_refusal: bool) {
+        let is_served = |it: &Followed| matches!(it.state, FetchState::Fetching);
+        if !is_refusal || self.partitions.values().any(is_served) {
+            self.refused_since = None;
+            return;
+        }
+        let now = clock::now();
+        if now - *self.refused_since.get_or_insert(now) >= RECONNECT_AFTER_REFUSALS {
+            (self.connection, self.refused_since) = (None, None);
+            self.session.reset();
         }
     }
 
