@@ -11,7 +11,12 @@
 //!
 //! A voter that is in contact with a leader refuses pre-votes, so a returning voter causes no
 //! election. A voter that may have lost records learns from its pre-votes when it may take part.
+//!
+//! A leader needs only its own connections to lead, but brokers must connect to it. So followers
+//! probe its address, and it resigns if a majority cannot reach it, as Kafka's leader does when
+//! nobody fetches.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -86,6 +91,26 @@ impl Elections {
 
     /// Runs the timers until openraft fails.
     pub(super) async fn run(&self) -> Result<(), Fault> {
+        tokio::select! {
+            biased;
+            result = self.play_roles() => result,
+            never = self.probe_leaders() => match never {},
+        }
+    }
+
+    async fn probe_leaders(&self) -> Infallible {
+        let timeout = self.shared.settings.timeouts.fetch;
+        loop {
+            let has_reached = match self.live_contact() {
+                Some(contact) => self.request_pre_vote(contact.leader, true).await.1.is_ok(),
+                None => false,
+            };
+            let retry_delay = timeout / HEARTBEATS_PER_TIMEOUT;
+            clock::sleep(if has_reached { timeout } else { retry_delay }).await;
+        }
+    }
+
+    async fn play_roles(&self) -> Result<(), Fault> {
         let mut server = self.raft.server_metrics();
         let mut contacts = self.contact.subscribe();
         loop {
@@ -176,7 +201,7 @@ impl Elections {
     }
 
     /// The response of this voter to its own pre-vote.
-    fn own_response(&self) -> PreVoteResponse {
+    pub(super) fn own_response(&self) -> PreVoteResponse {
         let settings = &self.shared.settings;
         let leads = self.led_epoch().map(|_| settings.node_id);
         let leader = leads.or_else(|| Some(self.live_contact()?.leader));
@@ -207,7 +232,8 @@ impl Elections {
         contact.filter(|it| clock::now() < it.valid_until && it.connection.has_changed().is_ok())
     }
 
-    /// Sends heartbeats until a majority of the voters has been silent for too long.
+    /// Sends heartbeats until a majority of the voters has been silent, or has not reached this node,
+    /// for too long.
     async fn lead(&self, epoch: i32) -> Result<(), Fault> {
         self.shared.voter_state.lock().caught_up()?;
         let timeout = self.shared.settings.timeouts.fetch;
@@ -224,6 +250,20 @@ impl Elections {
                     epoch,
                     "the leader of the quorum resigns, because no majority of the controllers responds"
                 );
+                return self.resign(epoch).await;
+            }
+            let shut_out = others.iter().filter(|voter| {
+                let since = self.peers.activity(**voter).cannot_reach_us_since;
+                since.is_some_and(|since| clock::now() >= since.max(began) + patience)
+            });
+            if shut_out.count() > others.len().div_ceil(2) {
+                warn!(
+                    epoch,
+                    "the leader of the quorum resigns, because a majority of the controllers cannot \
+                     connect to it; compare its listeners with their controller.quorum.voters"
+                );
+                // The others notice the resignation after `timeout`, and then elect one of them.
+                *self.yields_until.lock() = clock::now() + 2 * timeout;
                 return self.resign(epoch).await;
             }
             self.raft
@@ -297,7 +337,9 @@ impl Elections {
         let (began, own) = (clock::now(), self.own_response());
         let mut silent = self.shared.other_voters();
         let mut tally = PreVoteTally::new(silent.len() + 1);
-        let requests = silent.iter().map(|voter| self.request_pre_vote(*voter));
+        let requests = silent
+            .iter()
+            .map(|voter| self.request_pre_vote(*voter, false));
         let mut responses: FuturesUnordered<_> = requests.collect();
         let collect = async {
             while !tally.is_won(&own)
@@ -334,6 +376,7 @@ impl Elections {
     fn request_pre_vote(
         &self,
         voter: NodeId,
+        is_probe: bool,
     ) -> impl Future<Output = (NodeId, Result<PreVoteResponse, RequestError>)> + use<> {
         let (log_end, peers) = (self.log_end(), self.peers.clone());
         let request = VoterRequest::PreVote(PreVoteRequest {
@@ -342,6 +385,7 @@ impl Elections {
             last_epoch: log_end.epoch,
             end_offset: log_end.offset,
             header: peers.header(voter, peers.recent_directory(voter)),
+            is_probe,
         });
         async move {
             let record_directory = |response: &PreVoteResponse| {

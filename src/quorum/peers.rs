@@ -65,6 +65,8 @@ pub(super) struct VoterActivity {
     pub(super) failure: Option<String>,
     /// Whether the last request had neither a response nor a refusal.
     pub(super) is_unreachable: bool,
+    /// Since when the voter reports that its own requests to this node fail.
+    pub(super) cannot_reach_us_since: Option<Instant>,
 }
 
 /// Sends requests to the other voters.
@@ -196,6 +198,13 @@ impl Peers {
         if has_whole_log {
             activity.last_caught_up_ms = activity.last_append_ms;
         }
+    }
+
+    /// Records whether the requests of a voter reach this node.
+    pub(super) fn record_way_back(&self, voter: NodeId, is_open: bool) {
+        let mut activities = self.activities.lock();
+        let since = &mut activities.entry(voter).or_default().cannot_reach_us_since;
+        *since = (!is_open).then(|| since.unwrap_or_else(clock::now));
     }
 
     /// Records a request that was given up before its time limit.

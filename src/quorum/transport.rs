@@ -194,6 +194,8 @@ impl VoterClient {
     }
 
     fn record_response(&mut self, response: &AppendBatchesResponse, last_entry: Option<EntryId>) {
+        self.peers
+            .record_way_back(self.voter, !response.cannot_reach_leader);
         if response.to_raft() != AppendEntriesResponse::Success {
             self.acknowledged_offset = 0;
             return;

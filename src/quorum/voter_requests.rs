@@ -72,6 +72,9 @@ impl VoterRequests<'_> {
             VoterRequest::Vote(vote) => self.vote(&vote).await,
             VoterRequest::Install(install) => self.install(&install).await,
             VoterRequest::Fragment(fragment) => self.add_fragment(&fragment, connection).await,
+            VoterRequest::PreVote(probe) if probe.is_probe => {
+                Ok(wire::encode_response(&self.elections.own_response()))
+            }
             VoterRequest::PreVote(pre_vote) => {
                 // The sender has no leader. If this voter leads, it contacts the sender at once.
                 self.peers.voter_returned();
@@ -194,7 +197,9 @@ impl VoterRequests<'_> {
             self.elections
                 .leader_seen(NodeId(request.vote.leader), connection);
         }
+        let leader = self.peers.activity(NodeId(request.vote.leader));
         let response = AppendBatchesResponse {
+            cannot_reach_leader: leader.failure.is_some(),
             directory: self.shared.settings.directory_id.0,
             checks_receiver: true,
             ..AppendBatchesResponse::new(&response, &self.shared.log.lock())

@@ -65,6 +65,8 @@ message! {
         end_offset: i64,
     } tagged {
         0 header: RequestHeader,
+        // A follower only checks that it can reach its leader.
+        1 is_probe: bool,
     }
 
     /// The response to a pre-vote, with the leader that the voter is in contact with, if any.
@@ -130,6 +132,7 @@ message! {
     } tagged {
         0 directory: Uuid,
         1 checks_receiver: bool,
+        2 cannot_reach_leader: bool,
     }
 
     /// The response to a candidate's request for a vote.
