@@ -96,7 +96,9 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     (
         "sim",
-        &["os", "protocol", "config", "metadata", "client", "server"],
+        &[
+            "base", "os", "protocol", "config", "metadata", "client", "quorum", "server",
+        ],
     ),
 ];
 

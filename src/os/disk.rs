@@ -115,6 +115,8 @@ impl Disk {
 
     /// Reads a whole file into memory.
     pub(crate) fn read(self, path: &Path) -> io::Result<Vec<u8>> {
+        #[cfg(test)]
+        sim::host::count_read(|| fs::metadata(path).map_or(0, |meta| meta.len()));
         fs::read(path)
     }
 
@@ -338,6 +340,8 @@ impl File {
         if NONBLOCKING_BYTES_LEFT.get().is_some() {
             return self.read_exact_at(buffer, position).map(|()| buffer.len());
         }
+        #[cfg(test)]
+        sim::host::count_read(|| buffer.len() as u64);
         let mut done = 0;
         while done < buffer.len() {
             match self.0.read_at(&mut buffer[done..], position + done as u64) {
@@ -352,6 +356,8 @@ impl File {
 
     /// Fills `buffer` from `position`; fails if the file ends before the buffer is full.
     pub(crate) fn read_exact_at(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
+        #[cfg(test)]
+        sim::host::count_read(|| buffer.len() as u64);
         if let Some(left) = NONBLOCKING_BYTES_LEFT.get() {
             let left = left.checked_sub(buffer.len());
             let left = left.filter(|_| page_cache::read_if_cached(self, position, buffer));

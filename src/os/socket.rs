@@ -31,7 +31,7 @@ pub(crate) async fn send_file(
     position: u64,
     len: usize,
 ) -> io::Result<usize> {
-    real_socket!(stream, send_file(file, position, len));
+    real_socket!(stream, send_file(file, position, len).await);
     let start = i64::try_from(position).map_err(|_| io::ErrorKind::InvalidInput)?;
     let sent = stream
         .async_io(Interest::WRITABLE, || {
@@ -51,7 +51,7 @@ pub(crate) async fn send_bytes(
     slices: &[IoSlice<'_>],
     more_follows: bool,
 ) -> io::Result<usize> {
-    real_socket!(stream, send(slices));
+    real_socket!(stream, send(slices).await);
     let flags = if more_follows { libc::MSG_MORE } else { 0 };
     stream
         .async_io(Interest::WRITABLE, || {
@@ -66,7 +66,7 @@ pub(crate) fn try_send_bytes(
     slices: &[IoSlice<'_>],
     more_follows: bool,
 ) -> io::Result<usize> {
-    real_socket!(stream, send(slices));
+    real_socket!(stream, try_send(slices));
     let flags = if more_follows { libc::MSG_MORE } else { 0 };
     stream.try_io(Interest::WRITABLE, || {
         SockRef::from(stream).send_vectored_with_flags(slices, flags | libc::MSG_NOSIGNAL)
@@ -80,7 +80,7 @@ pub(crate) fn try_send_file(
     position: u64,
     len: usize,
 ) -> io::Result<usize> {
-    real_socket!(stream, send_file(file, position, len));
+    real_socket!(stream, try_send_file(file, position, len));
     let mut offset = i64::try_from(position).map_err(|_| io::ErrorKind::InvalidInput)?;
     stream.try_io(Interest::WRITABLE, || {
         sendfile64(stream, file, Some(&mut offset), len).map_err(io::Error::from)

@@ -70,7 +70,10 @@ impl TcpStream {
     pub(crate) async fn writable(&self) -> io::Result<()> {
         match self {
             Self::Real(stream) => stream.writable().await,
-            Self::Simulated(_) => Ok(()),
+            Self::Simulated(stream) => {
+                stream.writable().await;
+                Ok(())
+            }
         }
     }
 
@@ -118,7 +121,7 @@ impl AsyncWrite for TcpStream {
         match self.get_mut() {
             Self::Real(stream) => Pin::new(stream).poll_write(cx, bytes),
             #[cfg(test)]
-            Self::Simulated(stream) => Poll::Ready(stream.send(&[IoSlice::new(bytes)])),
+            Self::Simulated(stream) => stream.poll_send(cx, &[IoSlice::new(bytes)]),
         }
     }
 
@@ -130,7 +133,7 @@ impl AsyncWrite for TcpStream {
         match self.get_mut() {
             Self::Real(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
             #[cfg(test)]
-            Self::Simulated(stream) => Poll::Ready(stream.send(slices)),
+            Self::Simulated(stream) => stream.poll_send(cx, slices),
         }
     }
 

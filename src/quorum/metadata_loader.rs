@@ -169,6 +169,8 @@ impl MetadataLoader {
         pending.is_image_replaced = true;
         let last_timestamp = content.last_timestamp;
         self.position = ImagePosition { id, last_timestamp };
+        #[cfg(test)]
+        super::inspection::report(None, &self.image, id.end_offset);
         self.publish();
         Ok(())
     }
@@ -209,6 +211,8 @@ impl MetadataLoader {
             epoch: batch.header.partition_leader_epoch,
         };
         self.position.last_timestamp = batch.header.max_timestamp;
+        #[cfg(test)]
+        super::inspection::report(Some(&batch), &self.image, self.position.id.end_offset);
         Ok(())
     }
 

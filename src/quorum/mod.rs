@@ -68,6 +68,8 @@ mod wire;
 #[cfg(test)]
 mod crash_test;
 #[cfg(test)]
+pub(crate) mod inspection;
+#[cfg(test)]
 mod quorum_test;
 #[cfg(test)]
 mod voters_test;

@@ -9,10 +9,15 @@ use kafka_protocol::messages::delete_records_request::{
 };
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
+use kafka_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, BrokerId, CreateTopicsRequest, DeleteRecordsRequest,
-    DeleteTopicsRequest, DescribeQuorumRequest, ElectLeadersRequest, UpdateFeaturesRequest,
+    DeleteTopicsRequest, DescribeQuorumRequest, ElectLeadersRequest,
+    IncrementalAlterConfigsRequest, UpdateFeaturesRequest,
 };
 use tracing::info;
 
@@ -20,6 +25,7 @@ use super::client::{Client, SERVER_TIMEOUT_MS, succeeded, text};
 use super::cluster::{CONTROLLER_PORT, REPLICATION_FACTOR};
 use super::consumer::{CoordinatorKind, find_coordinator_of};
 use super::{PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC, USED_PARTITIONS, producer};
+use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::metadata::image::features::KRAFT_VERSION;
 use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic};
 use crate::os::sim;
@@ -28,6 +34,9 @@ use crate::protocol::error::ErrorCode;
 pub(super) const METADATA_TOPIC: &str = "__cluster_metadata";
 /// How the names of the topics begin that are created during faults. They get no records.
 pub(super) const NEW_TOPIC_PREFIX: &str = "topic-";
+
+/// The election type in ElectLeaders.
+const UNCLEAN_ELECTION: i8 = 1;
 
 const TOPIC_ERRORS: &[ErrorCode] = &[
     ErrorCode::RequestTimedOut,
@@ -46,7 +55,7 @@ pub(super) async fn create_workload_topics(mut client: Client) {
         } else {
             PARTITIONS
         };
-        create_topic(client, client.topic, partitions).await;
+        create_topic(client, client.topic, partitions, REPLICATION_FACTOR).await;
         client.leader(0).await
     };
     let mut topics = vec![TOPIC, TRANSACTIONAL_TOPIC];
@@ -85,12 +94,17 @@ pub(super) async fn run(mut client: Client) {
 
 async fn create_new_topic(client: &mut Client) -> Option<()> {
     let name = format!("{NEW_TOPIC_PREFIX}{}", sim::below(usize::MAX));
-    create_topic(client, &name, 1).await?;
+    create_topic(client, &name, 1, REPLICATION_FACTOR).await?;
     client.world.history.borrow_mut().created_topics.push(name);
     Some(())
 }
 
-async fn create_topic(client: &mut Client, name: &str, partitions: i32) -> Option<()> {
+pub(super) async fn create_topic(
+    client: &mut Client,
+    name: &str,
+    partitions: i32,
+    replicas: usize,
+) -> Option<()> {
     let small_segments = CreatableTopicConfig::default()
         .with_name(text("internal.segment.bytes"))
         .with_value(Some(text(sim::pick(&["500", "2000"]))));
@@ -105,7 +119,7 @@ async fn create_topic(client: &mut Client, name: &str, partitions: i32) -> Optio
     let topic = CreatableTopic::default()
         .with_name(text(name))
         .with_num_partitions(partitions)
-        .with_replication_factor(REPLICATION_FACTOR.try_into().unwrap())
+        .with_replication_factor(replicas.try_into().unwrap())
         .with_configs(vec![small_segments, policy]);
     let request = CreateTopicsRequest::default()
         .with_timeout_ms(SERVER_TIMEOUT_MS)
@@ -168,6 +182,68 @@ async fn elect_preferred_leaders(client: &mut Client) -> Option<()> {
     client.call(client.any_broker(), &request).await.map(drop)
 }
 
+/// Asks for any replica as the leader of a partition that has none.
+pub(super) async fn elect_uncleanly(client: &mut Client, topic: &str, index: i32) -> Option<()> {
+    info!("asking for an unclean election in {topic}-{index}");
+    let partition = TopicPartitions::default()
+        .with_topic(text(topic))
+        .with_partitions(vec![index]);
+    let request = ElectLeadersRequest::default()
+        .with_election_type(UNCLEAN_ELECTION)
+        .with_timeout_ms(SERVER_TIMEOUT_MS)
+        .with_topic_partitions(Some(vec![partition]));
+    client.call(client.any_broker(), &request).await.map(drop)
+}
+
+/// Repeats a small change of the metadata until the active controller has acknowledged it.
+pub(super) async fn change_metadata(client: &mut Client) {
+    grow_metadata(client, 1).await;
+}
+
+/// Like [`change_metadata`], for a change of this size.
+pub(super) async fn grow_metadata(client: &mut Client, bytes: usize) {
+    let change = async |client: &mut Client| {
+        let controller = client.world.controller();
+        try_change(client, controller, bytes).await
+    };
+    client.retry(change).await;
+}
+
+/// Asks one voter for a change of the metadata that has no effect on brokers.
+pub(super) async fn try_change(client: &mut Client, voter: i32, bytes: usize) -> Option<()> {
+    let name = format!("change-{}", sim::below(usize::MAX));
+    let resource = Resource::new(ResourceType::ClientMetrics, name);
+    set_option(client, voter, &resource, ("metrics", &"m".repeat(bytes))).await
+}
+
+/// Asks one voter to set an option. An acknowledged change must be committed.
+pub(super) async fn set_option(
+    client: &mut Client,
+    voter: i32,
+    resource: &Resource,
+    (name, value): (&str, &str),
+) -> Option<()> {
+    let option = AlterableConfig::default()
+        .with_name(text(name))
+        .with_value(Some(text(value)));
+    let change = AlterConfigsResource::default()
+        .with_resource_type(resource.kind.code())
+        .with_resource_name(text(&resource.name))
+        .with_configs(vec![option]);
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![change]);
+    let response = client
+        .call_port((voter, CONTROLLER_PORT), &request, i16::MAX)
+        .await?;
+    let expected = [ErrorCode::NotController, ErrorCode::RequestTimedOut];
+    succeeded(response.responses[0].error_code, &expected)?;
+    let image = client.world.image();
+    assert!(
+        image.configs.option_value(resource, name) == Some(value),
+        "lost metadata: node {voter} has acknowledged a change that is not committed"
+    );
+    Some(())
+}
+
 /// Gives a partition random replicas. With three brokers, only the preferred leader changes.
 async fn reassign(client: &mut Client) -> Option<()> {
     let mut brokers = client.world.cluster.brokers();
@@ -187,8 +263,8 @@ async fn reassign(client: &mut Client) -> Option<()> {
     client.call(client.any_broker(), &request).await.map(drop)
 }
 
-/// Asks a random voter. If it leads, adds it to the history and returns its high watermark.
-pub(super) async fn describe_quorum(client: &mut Client) -> Option<i64> {
+/// Asks a random voter. If it leads, adds it to the history.
+async fn describe_quorum(client: &mut Client) -> Option<()> {
     let voter = sim::pick(&client.world.cluster.voters());
     let topic = TopicData::default()
         .with_topic_name(text(METADATA_TOPIC))
@@ -201,5 +277,5 @@ pub(super) async fn describe_quorum(client: &mut Client) -> Option<i64> {
     succeeded(quorum.error_code, &[ErrorCode::NotLeaderOrFollower])?;
     let mut history = client.world.history.borrow_mut();
     history.saw_leader((METADATA_TOPIC, 0), quorum.leader_epoch, quorum.leader_id.0);
-    Some(quorum.high_watermark)
+    Some(())
 }

@@ -2,28 +2,51 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
 
 use kafka_protocol::messages::BrokerId;
+use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 use tracing::debug;
 
 use super::admin::{self, METADATA_TOPIC, NEW_TOPIC_PREFIX};
 use super::client::Client;
-use super::cluster::{Cluster, REPLICATION_FACTOR, SimNode};
-use super::{PARTITIONS, TOPIC, USED_PARTITIONS, committed_reader, consumer};
+use super::cluster::{Cluster, REPLICATION_FACTOR};
+use super::stored::{StoredLog, segments, stored_log};
+use super::{PARTITIONS, TOPIC, USED_PARTITIONS, World, committed_reader, consumer, writer};
 use crate::metadata::names::is_internal_topic;
-use crate::os::disk::Disk;
-use crate::protocol::records::batch::{Batch, Batches};
+use crate::protocol::records::batch::Batch;
 use crate::protocol::records::control::ControlRecord;
 use crate::protocol::records::record::Records;
 
 /// The leader and the replicas of each partition, by the name of its directory.
-type Assignments = BTreeMap<String, (i32, Vec<i32>)>;
+pub(super) type Assignments = BTreeMap<String, (i32, Vec<i32>)>;
 
-/// The batch that contains each offset.
-type StoredLog = BTreeMap<i64, Vec<u8>>;
+/// Checks that the metadata can change, and that the change reaches every node.
+pub(super) async fn check_metadata(mut client: Client) {
+    let world = client.world.clone();
+    admin::change_metadata(&mut client).await;
+    let end = world.metadata.borrow().end_offset();
+    for id in world.cluster.ids() {
+        let has_caught_up = || world.metadata.borrow().applied_offset(id) >= end;
+        world
+            .until("a node that catches up with the metadata", has_caught_up)
+            .await;
+    }
+    check_metadata_logs(&world.cluster, end);
+}
 
-pub(super) async fn run(mut client: Client) {
+/// Checks the records of the `writer`.
+pub(super) async fn check_writes(mut client: Client) {
+    let world = client.world.clone();
+    let assignments = client.retry(settled_assignments).await;
+    for partition in 0..writer::PARTITIONS {
+        let end = writer::check_records(&world, partition).await;
+        let name = format!("{}-{partition}", writer::TOPIC);
+        check_replicas(&world.cluster, &name, &assignments[&name].1, 0..end);
+    }
+}
+
+/// Checks the records, the transactions, the offsets and the topics of the full workload.
+pub(super) async fn check_full_workload(mut client: Client) {
     let world = client.world.clone();
     client.retry(settled_assignments).await;
     committed_reader::check_atomicity(&world).await;
@@ -31,7 +54,6 @@ pub(super) async fn run(mut client: Client) {
     for partition in 0..PARTITIONS {
         ranges.push(check_records_and_commits(Client::new(&world), partition).await);
     }
-    let committed = client.retry(admin::describe_quorum).await;
     let assignments = client.retry(settled_assignments).await;
 
     let (cluster, history) = (&world.cluster, world.history.borrow());
@@ -71,11 +93,10 @@ pub(super) async fn run(mut client: Client) {
             }
         }
     }
-    check_metadata_logs(cluster, committed);
 }
 
 /// Succeeds if all brokers report the same partitions, with leaders and with all replicas in sync.
-async fn settled_assignments(client: &mut Client) -> Option<Assignments> {
+pub(super) async fn settled_assignments(client: &mut Client) -> Option<Assignments> {
     let brokers = client.world.cluster.brokers();
     let mut views = Vec::new();
     for &broker in &brokers {
@@ -87,18 +108,16 @@ async fn settled_assignments(client: &mut Client) -> Option<Assignments> {
         let mut view = Assignments::new();
         for topic in &metadata.topics {
             for partition in &topic.partitions {
-                let name = format!("{}-{}", topic.name.as_ref()?.0, partition.partition_index);
-                let sizes = [partition.replica_nodes.len(), partition.isr_nodes.len()];
-                let is_healthy = partition.leader_id.0 >= 0 && sizes == [REPLICATION_FACTOR; 2];
-                // A topic that is created while the other brokers are fenced has one eligible replica. If that
-                // loses its disk, only an unclean election helps.
-                let has_lost_disk =
-                    |id: &BrokerId| client.world.cluster.node(id.0).has_lost_disk.get();
-                let is_lost = name.starts_with(NEW_TOPIC_PREFIX)
-                    && partition.isr_nodes.is_empty()
-                    && partition.offline_replicas.iter().any(has_lost_disk);
-                if !is_healthy && !is_lost {
+                let (topic, index) = (topic.name.as_ref()?.as_str(), partition.partition_index);
+                let name = format!("{topic}-{index}");
+                let replicas = partition.replica_nodes.len();
+                let is_in_sync =
+                    partition.isr_nodes.len() == replicas && replicas <= REPLICATION_FACTOR;
+                if partition.leader_id.0 < 0 || !is_in_sync {
                     debug!(broker, ?partition, "{name} has not settled");
+                    if needs_unclean_election(&client.world, topic, partition) {
+                        admin::elect_uncleanly(client, topic, index).await;
+                    }
                     return None;
                 }
                 let replicas = partition.replica_nodes.iter().map(|id| id.0).collect();
@@ -109,6 +128,26 @@ async fn settled_assignments(client: &mut Client) -> Option<Assignments> {
     }
     views.dedup();
     views.pop().filter(|_| views.is_empty())
+}
+
+/// Whether Kafka's design leaves a partition offline until an operator asks for an unclean election.
+fn needs_unclean_election(
+    world: &World,
+    topic: &str,
+    partition: &MetadataResponsePartition,
+) -> bool {
+    // A topic that is created while the other brokers are fenced has only one eligible replica.
+    let has_lost_disk = |id: &BrokerId| world.cluster.node(id.0).has_lost_disk();
+    let has_lost_leader = match topic {
+        writer::TOPIC => world
+            .writes
+            .borrow()
+            .may_lose_records(partition.partition_index),
+        _ => {
+            topic.starts_with(NEW_TOPIC_PREFIX) && partition.replica_nodes.iter().any(has_lost_disk)
+        }
+    };
+    has_lost_leader && partition.isr_nodes.is_empty()
 }
 
 /// Reads a whole partition and its committed offset again; returns the offsets of its records.
@@ -202,30 +241,4 @@ fn check_metadata_logs(cluster: &Cluster, high_watermark: i64) {
             );
         }
     }
-}
-
-/// The files of a replica's segments by their base offsets.
-fn segments(node: &SimNode, name: &str) -> BTreeMap<i64, PathBuf> {
-    let dirs = node.config.data_dirs();
-    let mut dirs = dirs.iter().map(|dir| Path::new(dir).join(name));
-    let dir = dirs.find(|dir| dir.exists());
-    let dir = dir.unwrap_or_else(|| panic!("node {} lacks {name}", node.id()));
-    let segment = |file: &str| Some((file.strip_suffix(".log")?.parse().ok()?, dir.join(file)));
-    let files = Disk.list(&dir).unwrap();
-    files
-        .iter()
-        .filter_map(|file| segment(&file.name))
-        .collect()
-}
-
-fn stored_log(node: &SimNode, name: &str) -> StoredLog {
-    let mut log = StoredLog::new();
-    for path in segments(node, name).values() {
-        for batch in Batches::new(&Disk.read(path).unwrap()) {
-            let batch = batch.unwrap();
-            let offsets = batch.header.base_offset..batch.header.next_offset();
-            log.extend(offsets.map(|offset| (offset, batch.bytes().to_vec())));
-        }
-    }
-    log
 }

@@ -127,6 +127,11 @@ impl Client {
         self.leader
     }
 
+    /// Makes the next request look for the leader, in any epoch.
+    pub(super) fn forget_leader(&mut self) {
+        (self.leader, self.leader_epoch) = (None, -1);
+    }
+
     /// Repeats an operation until it succeeds, each time with new metadata.
     pub(super) async fn retry<T>(&mut self, attempt: impl AsyncFn(&mut Self) -> Option<T>) -> T {
         let mut backoff_ms_max = 20;

@@ -1,35 +1,25 @@
-//! The nodes of a simulated cluster: their roles and options, their start and their stop.
+//! A simulated cluster: the roles and the options of its nodes.
 
-use std::cell::{Cell, RefCell};
 use std::path::Path;
 use std::rc::Rc;
-use std::time::Duration;
 
-use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use crate::config::BrokerConfig;
-use crate::os::clock;
-use crate::os::sim::{self, host::Host, process::Process};
-use crate::server::node::Node;
+use super::node::SimNode;
+use crate::os::sim::{self, host::Host, net};
 
 pub(super) const BROKER_PORT: u16 = 9092;
 pub(super) const CONTROLLER_PORT: u16 = 9093;
 pub(super) const REPLICATION_FACTOR: usize = 3;
 
-const BOTH: &str = "broker,controller";
+pub(super) const BOTH: &str = "broker,controller";
+pub(super) const BROKER: &str = "broker";
+pub(super) const CONTROLLER: &str = "controller";
 
-/// The values of `process.roles` in each kind of cluster.
-const LAYOUTS: &[&[&str]] = &[
-    &[BOTH; 3],
-    &[BOTH; 3],
-    &[BOTH; 3],
-    &[BOTH; 5],
-    &[BOTH, BOTH, BOTH, "broker", "broker"],
-    &["controller", BOTH, BOTH, "broker", "broker"],
-];
+/// The value of `process.roles` for each node.
+pub(super) type Layout = &'static [&'static str];
 
-/// Timeouts are short and sizes small, so that much happens in a short run.
+/// Sizes are small, so that much happens in a short run.
 const OPTIONS: &str = "
     cluster.id=c2ltdWxhdGVkLWNsdXN0ZQ
     controller.listener.names=CONTROLLER
@@ -38,6 +28,13 @@ const OPTIONS: &str = "
     offsets.topic.num.partitions=1
     transaction.state.log.replication.factor=3
     transaction.state.log.num.partitions=1
+    log.index.size.max.bytes=1000
+    log.index.interval.bytes=200
+    metadata.log.max.record.bytes.between.snapshots=2000
+    metadata.max.retention.bytes=2000
+";
+
+const SHORT_TIMEOUTS: &str = "
     transaction.abort.timed.out.transaction.cleanup.interval.ms=500
     broker.heartbeat.interval.ms=500
     broker.session.timeout.ms=2000
@@ -46,16 +43,27 @@ const OPTIONS: &str = "
     replica.socket.timeout.ms=3000
     request.timeout.ms=3000
     leader.imbalance.check.interval.seconds=5
-    log.index.size.max.bytes=1000
-    log.index.interval.bytes=200
     log.flush.offset.checkpoint.interval.ms=4000
     log.flush.start.offset.checkpoint.interval.ms=4000
     log.cleaner.backoff.ms=2000
     log.initial.task.delay.ms=1000
     log.segment.delete.delay.ms=1000
-    metadata.log.max.record.bytes.between.snapshots=2000
-    metadata.max.retention.bytes=2000
+    group.initial.rebalance.delay.ms=100
+    group.min.session.timeout.ms=2000
+    group.consumer.min.session.timeout.ms=2000
+    group.consumer.session.timeout.ms=2000
+    group.consumer.min.heartbeat.interval.ms=500
+    group.consumer.heartbeat.interval.ms=500
 ";
+
+/// The timeouts of all nodes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Timeouts {
+    /// Kafka's defaults.
+    Default,
+    /// So short that faults of a few seconds outlast them.
+    Short,
+}
 
 /// The nodes, and the hosts of their clients.
 pub(super) struct Cluster {
@@ -64,7 +72,7 @@ pub(super) struct Cluster {
     pub(super) crashes: AllowedCrashes,
 }
 
-/// The crashes of brokers after which Kafka still promises every acknowledged record.
+/// The random crashes of brokers after which Kafka still promises every acknowledged record.
 ///
 /// A power loss does not mix with crashes of other brokers: once all eligible replicas have crashed,
 /// the last known leader is elected, even if it has lost records (KIP-966).
@@ -80,8 +88,8 @@ pub(super) enum AllowedCrashes {
 
 impl Cluster {
     /// Chooses a cluster, whose nodes do not run yet.
-    pub(super) fn random(dir: &Path) -> Self {
-        let layout = sim::pick(LAYOUTS);
+    pub(super) fn random(dir: &Path, layouts: &[Layout], timeouts: Timeouts) -> Self {
+        let layout = sim::pick(layouts);
         let hosts = (1..).zip(layout);
         let hosts: Vec<_> = hosts
             .map(|(id, roles)| (Host::new(id, dir), *roles))
@@ -91,21 +99,27 @@ impl Cluster {
             AllowedCrashes::OfOneNode(sim::pick(&hosts).0.id.into()),
             AllowedCrashes::All,
         ]);
-        let voters = hosts.iter().filter(|(_, roles)| *roles != "broker");
+        let voters = hosts.iter().filter(|(_, roles)| *roles != BROKER);
         let voters = voters.map(|(host, _)| format!("{}@{}:{CONTROLLER_PORT}", host.id, host.ip()));
         let mut options = format!(
             "controller.quorum.voters={} replica.fetch.max.bytes={}",
             voters.collect::<Vec<_>>().join(","),
             sim::pick(&[200, 1 << 20]),
         );
-        if sim::one_in(2) {
+        let is_short = timeouts == Timeouts::Short;
+        if is_short && sim::one_in(2) {
             options += " controller.quorum.fetch.timeout.ms=800";
             options += " controller.quorum.election.timeout.ms=300";
         }
-        if crashes == AllowedCrashes::All {
+        if is_short && crashes == AllowedCrashes::All {
             options += " log.flush.interval.messages=1";
         }
+        if is_short && sim::one_in(4) {
+            net::set_send_buffers(500);
+        }
         info!(?layout, ?crashes, options, "chose a cluster");
+        let timeouts = if is_short { SHORT_TIMEOUTS } else { "" };
+        let options = format!("{OPTIONS} {timeouts} {options}");
         let node = |(host, roles)| Rc::new(SimNode::new(host, roles, &options));
         Self {
             nodes: hosts.into_iter().map(node).collect(),
@@ -118,6 +132,26 @@ impl Cluster {
         self.nodes.iter().find(|node| node.id() == id).unwrap()
     }
 
+    pub(super) fn ids(&self) -> Vec<i32> {
+        self.nodes.iter().map(|node| node.id()).collect()
+    }
+
+    /// Sets the links from each node of one side to each of the other, and back.
+    pub(super) fn set_links(&self, near: &[i32], far: &[i32], link: net::Link) {
+        info!(?near, ?far, ?link, "links change");
+        for near in near.iter().map(|id| self.node(*id).host.ip()) {
+            let far = far.iter().map(|id| self.node(*id).host.ip());
+            for far in far.filter(|far| *far != near) {
+                net::set_link(near, far, link);
+                net::set_link(far, near, link);
+            }
+        }
+    }
+
+    pub(super) fn repair_links(&self) {
+        self.set_links(&self.ids(), &self.ids(), net::Link::HEALTHY);
+    }
+
     pub(super) fn brokers(&self) -> Vec<i32> {
         let brokers = self.nodes.iter().filter(|node| node.config.roles.broker);
         brokers.map(|node| node.id()).collect()
@@ -126,101 +160,5 @@ impl Cluster {
     pub(super) fn voters(&self) -> Vec<i32> {
         let voters = &self.nodes[0].config.voters;
         voters.iter().map(|voter| voter.id).collect()
-    }
-}
-
-/// A node through all its restarts.
-pub(super) struct SimNode {
-    pub(super) host: Rc<Host>,
-    pub(super) config: BrokerConfig,
-    /// Whether the disk was made to fail since the start. Otherwise the node must keep running.
-    pub(super) may_fail: Cell<bool>,
-    pub(super) has_lost_disk: Cell<bool>,
-    process: RefCell<Option<Rc<Process>>>,
-    stop_signal: RefCell<CancellationToken>,
-}
-
-impl SimNode {
-    fn new(host: Rc<Host>, roles: &str, cluster_options: &str) -> Self {
-        let (id, ip) = (host.id, host.ip());
-        let listeners = roles
-            .replace("broker", &format!("PLAINTEXT://{ip}:{BROKER_PORT}"))
-            .replace(
-                "controller",
-                &format!("CONTROLLER://{ip}:{CONTROLLER_PORT}"),
-            );
-        let options = format!(
-            "{OPTIONS} {cluster_options} node.id={id} process.roles={roles} listeners={listeners}"
-        );
-        let dirs = (0..sim::pick(&[1, 1, 2])).map(|dir| format!("{}/d{dir}", host.dir().display()));
-        let dirs = dirs.collect::<Vec<_>>().join(",");
-        let properties: Vec<_> = options
-            .split_whitespace()
-            .map(|option| option.split_once('=').unwrap())
-            .chain([("log.dirs", dirs.as_str())])
-            .map(|(name, value)| (name.to_owned(), value.to_owned()))
-            .collect();
-        let (mut config, _) = BrokerConfig::from_properties(&properties).unwrap();
-        // The option has a minimum of several megabytes.
-        config.metadata_log_segment_bytes = 2000;
-        Self {
-            host,
-            config,
-            may_fail: Cell::new(false),
-            has_lost_disk: Cell::new(false),
-            process: RefCell::default(),
-            stop_signal: RefCell::default(),
-        }
-    }
-
-    pub(super) fn id(&self) -> i32 {
-        self.config.node_id
-    }
-
-    /// The process of the last start.
-    pub(super) fn process(&self) -> Rc<Process> {
-        self.process.borrow().clone().unwrap()
-    }
-
-    /// Starts the process, without waiting until it serves clients.
-    pub(super) fn start(self: &Rc<Self>) {
-        info!("node {} starts", self.id());
-        self.may_fail.set(false);
-        self.stop_signal.take();
-        let this = self.clone();
-        let process = Process::start(&self.host, async move {
-            if let Err(cause) = this.serve().await {
-                let is_expected = this.may_fail.get() || !this.process().is_alive();
-                assert!(is_expected, "node {} has ended: {cause}", this.id());
-                info!("the node has ended: {cause}");
-            }
-        });
-        self.process.replace(Some(process));
-    }
-
-    async fn serve(&self) -> Result<(), String> {
-        let stop_signal = self.stop_signal.borrow().clone();
-        let started = Box::pin(Node::start(self.config.clone(), None)).await;
-        let node = started.map_err(|fault| fault.to_string())?;
-        let result = tokio::select! {
-            biased;
-            () = stop_signal.cancelled() => Ok(()),
-            () = node.wait_for_failure() => Err("one of its parts failed".to_owned()),
-        };
-        Box::pin(node.stop()).await;
-        result
-    }
-
-    /// Stops the node in order, once its start is complete.
-    pub(super) async fn stop(&self) {
-        self.stop_signal.borrow().cancel();
-        self.ended().await;
-    }
-
-    /// Waits until the process has ended.
-    pub(super) async fn ended(&self) {
-        while self.process().is_alive() {
-            clock::sleep(Duration::from_millis(10)).await;
-        }
     }
 }

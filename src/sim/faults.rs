@@ -1,20 +1,22 @@
-//! The faults of a run. Each is a task that breaks something, waits, and repairs it; they overlap.
+//! Random faults of all kinds. Each is a task that breaks something, waits, and repairs it; they overlap.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use tokio::task::{JoinError, JoinHandle, spawn_local};
+use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::timeout;
 use tracing::info;
 
 use super::admin::METADATA_TOPIC;
-use super::cluster::{AllowedCrashes, Cluster, SimNode};
+use super::client::Client;
+use super::cluster::{AllowedCrashes, BROKER_PORT, CONTROLLER_PORT, Cluster};
+use super::node::SimNode;
 use super::{USED_PARTITIONS, World};
 use crate::os::clock;
-use crate::os::sim::net::{self, Link};
+use crate::os::sim::net::{self, Detour, Link};
 use crate::os::sim::{self, process::Crash};
 use crate::os::sim_disk::Failure;
 
@@ -41,12 +43,12 @@ enum NodeFault {
     DiskLoss(Crash),
 }
 
-/// Injects faults and returns their number once all are repaired.
-pub(super) async fn inject_and_repair(world: &World) -> Result<usize, JoinError> {
-    let cluster = &world.cluster;
+/// Injects faults and returns once all are repaired.
+pub(super) async fn run(client: Client) {
+    let (world, cluster) = (&*client.world, &client.world.cluster);
+    world.tolerate_everything();
     let mut node_faults: BTreeMap<i32, JoinHandle<()>> = BTreeMap::new();
     let mut link_faults = Vec::new();
-    let mut count = 0;
     let pause_ms_max = sim::pick(&[700, 1500, 3000]);
     let end = clock::now() + FAULTY_TIME;
     while clock::now() < end {
@@ -59,7 +61,7 @@ pub(super) async fn inject_and_repair(world: &World) -> Result<usize, JoinError>
             let start = || spawn_local(break_node(node.clone(), fault));
             node_faults.entry(node.id()).or_insert_with(start);
         };
-        match sim::below(16) {
+        match sim::below(18) {
             0 => {
                 let offset_ms = sim::pick(CLOCK_OFFSETS_MS);
                 info!(offset_ms, "the clock of node {} jumps", node.id());
@@ -81,12 +83,13 @@ pub(super) async fn inject_and_repair(world: &World) -> Result<usize, JoinError>
                     break_if_intact(node, fault);
                 }
             }
+            8 | 9 => link_faults.push(break_connections_to(cluster, &node)),
             _ => break_if_intact(&node, random_fault(cluster, &node)),
         }
-        count += 1;
     }
-    try_join_all(node_faults.into_values().chain(link_faults)).await?;
-    Ok(count)
+    try_join_all(node_faults.into_values().chain(link_faults))
+        .await
+        .unwrap();
 }
 
 /// Prefers leaders, whose faults have the most consequences.
@@ -159,8 +162,7 @@ async fn break_node(node: Rc<SimNode>, fault: NodeFault) {
         }
         NodeFault::DiskLoss(crash) => {
             node.process().crash(crash);
-            host.replace_disk();
-            node.has_lost_disk.set(true);
+            node.replace_disk(None);
         }
         NodeFault::DiskError(failure) => {
             node.may_fail.set(true);
@@ -192,6 +194,59 @@ async fn crash_in_disk_work(node: &SimNode, crash: Crash) {
     info!("node {} has crashed", node.id());
 }
 
+/// Stalls, refuses or misdirects the connections of random nodes to one listener of `node`.
+fn break_connections_to(cluster: &Cluster, node: &SimNode) -> JoinHandle<()> {
+    let to = SocketAddr::new(node.host.ip(), sim::pick(&[BROKER_PORT, CONTROLLER_PORT]));
+    let hosts = cluster.nodes.iter().map(|node| node.host.ip());
+    let hosts: Vec<_> = hosts.filter(|_| !sim::one_in(3)).collect();
+    let other = Detour::To(sim::pick(&cluster.nodes).host.ip());
+    let detour = sim::pick(&[
+        None,
+        Some(Detour::Refused),
+        Some(Detour::Proxy),
+        Some(other),
+    ]);
+    let duration = random_duration();
+    info!(
+        ?detour,
+        ?duration,
+        ?hosts,
+        "the connections to {to} get a fault"
+    );
+    spawn_local(async move {
+        match detour {
+            Some(detour) => divert(&hosts, &[to], detour, duration).await,
+            None => {
+                for from in hosts {
+                    net::stall_connections(from, to, duration);
+                }
+                clock::sleep(duration).await;
+            }
+        }
+    })
+}
+
+/// Ends the connections of hosts to addresses, and diverts new ones for some time. Connections
+/// that have reached another host stay open afterwards.
+pub(super) async fn divert(
+    hosts: &[IpAddr],
+    to: &[SocketAddr],
+    detour: Detour,
+    duration: Duration,
+) {
+    let paths = || {
+        hosts
+            .iter()
+            .flat_map(|from| to.iter().map(|to| (*from, *to)))
+    };
+    for (from, to) in paths() {
+        net::set_detour(from, to, Some(detour));
+        net::end_connections_to(from, to);
+    }
+    clock::sleep(duration).await;
+    paths().for_each(|(from, to)| net::set_detour(from, to, None));
+}
+
 /// The links between a side with `node` and other hosts, in one direction or in both.
 fn random_links(cluster: &Cluster, node: &SimNode) -> Vec<(IpAddr, IpAddr)> {
     let nodes = cluster.nodes.iter().map(|node| &node.host);
@@ -220,6 +275,7 @@ async fn break_links(links: Vec<(IpAddr, IpAddr)>) {
     let poor = Link {
         delay_ms_max: sim::pick(&[30, 500]),
         loss_percent: sim::pick(&[0, 30]),
+        bytes_per_second: sim::pick(&[None, Some(5_000)]),
     };
     let (link, duration) = (sim::pick(&[Link::CUT, Link::CUT, poor]), random_duration());
     info!(?link, ?duration, ?links, "links get a fault");

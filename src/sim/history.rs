@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::groups::GroupHistory;
 use super::transaction_history::TransactionHistory;
 
 /// The observations of all clients.
@@ -11,6 +12,7 @@ pub(super) struct History {
     /// Leaders by topic, partition and epoch.
     leaders: BTreeMap<(String, i32, i32), i32>,
     pub(super) transactions: TransactionHistory,
+    pub(super) groups: GroupHistory,
     pub(super) producer_ids: BTreeSet<i64>,
     /// Topics whose creation was acknowledged, and whose deletion was not requested.
     pub(super) created_topics: Vec<String>,
@@ -32,6 +34,11 @@ impl History {
     pub(super) fn last_leader(&self, (topic, index): (&str, i32)) -> Option<i32> {
         let key = |epoch| (topic.to_owned(), index, epoch);
         Some(*self.leaders.range(key(0)..key(i32::MAX)).next_back()?.1)
+    }
+
+    /// Forgets all leaders, whose epochs are used again after a loss of metadata.
+    pub(super) fn forget_leaders(&mut self) {
+        self.leaders.clear();
     }
 
     pub(super) fn saw_leader(&mut self, (topic, index): (&str, i32), epoch: i32, leader: i32) {

@@ -2,41 +2,51 @@
 //!
 //! A run starts a cluster and its clients, injects faults, repairs everything and checks the result.
 //!
-//! - `cluster`: the nodes and their options; `faults`: what happens to them
-//! - `client`: requests; `producer`, `consumer`, `admin`: the workload
+//! - `cluster`, `node`: the nodes and their options; `world`: what all parts of a run share
+//! - `themes`: the families of faults, of which a seed has one; `faults`: random faults of all kinds
+//! - `client`: requests; `producer`, `consumer`, `admin`: the full workload
 //! - `history`: what clients have seen, checked as it arrives; `checks`: the state at the end
 //! - `transactional_producer`, `committed_reader`, `transaction_history`: the same for transactions
+//! - `writer`: a light workload, and the losses that Kafka's design allows; `groups`: group members
+//! - `metadata_history`, `availability`: checks of every metadata batch when a node applies it
+//! - `stored`: the logs on the disks
 //! - `seeds`: the tests, which run each seed in a new process; `logging`: the log of a run
 
 mod admin;
+mod availability;
 mod checks;
 mod client;
 mod cluster;
 mod committed_reader;
 mod consumer;
 mod faults;
+mod groups;
 mod history;
 mod logging;
+mod metadata_history;
+mod node;
 mod producer;
 mod seeds;
+mod stored;
+mod themes;
 mod transaction_history;
 mod transactional_producer;
+mod world;
+mod writer;
 
-use std::cell::{Cell, RefCell};
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use tokio::sync::Notify;
-use tokio::time::timeout;
-use tracing::info;
+use tokio::task::{JoinError, JoinHandle};
 
 use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::os::sim::{self, process::Process};
 use client::Client;
 use cluster::Cluster;
-use history::History;
+use themes::{Theme, Workload};
+use world::{PROGRESS_TIMEOUT, World, complete_within};
 
 /// The topic that producers and consumers use.
 const TOPIC: &str = "records";
@@ -55,79 +65,121 @@ const USED_PARTITIONS: &[(&str, i32)] = &[
     (TRANSACTION_STATE_TOPIC, 0),
 ];
 
-/// The virtual time in which a cluster without faults must complete a step.
-const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// What the faults, the clients and the checks of a run share.
-struct World {
-    cluster: Cluster,
-    history: RefCell<History>,
-    /// Wakes the clients, so that requests are under way when a fault begins.
-    fault_is_near: Notify,
-    is_repaired: Cell<bool>,
-}
-
-impl World {
-    /// The pause of a client between two operations.
-    async fn pause(&self, ms_max: usize) {
-        let _ = timeout(sim::millis(0..=ms_max), self.fault_is_near.notified()).await;
-    }
-}
+/// The virtual time in which the faults of a theme, with their waits for progress, must end.
+const FAULTS_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Runs a cluster with its disks in `dir`, and panics if a check fails. Returns a summary.
-async fn run(dir: &Path, acks: i16) -> String {
-    let world = Rc::new(World {
-        cluster: Cluster::random(dir),
-        history: RefCell::default(),
-        fault_is_near: Notify::new(),
-        is_repaired: Cell::new(false),
-    });
+async fn run(theme: &Theme, dir: &Path, acks: i16) -> String {
+    let world = World::new(Cluster::random(dir, theme.layouts, theme.timeouts));
     world.cluster.nodes.iter().for_each(|node| node.start());
     let hosts = world.cluster.client_hosts.iter();
     let processes = hosts.map(|host| Process::start(host, std::future::pending()));
     let processes: Vec<_> = processes.collect();
-    let client = || Client::new(&world);
+    let (main, client) = (&processes[0], || Client::new(&world));
 
+    let has_brokers = !world.cluster.brokers().is_empty();
+    let clients = match theme.workload {
+        Workload::Full => start_full_workload(&world, &processes, acks).await,
+        Workload::Groups => {
+            let mut clients = start_writers(&world, &processes).await;
+            clients.extend(groups::start(&world, &processes));
+            clients
+        }
+        Workload::Light if has_brokers => start_writers(&world, &processes).await,
+        Workload::Light => Vec::new(),
+    };
+    if theme.workload != Workload::Full {
+        world.settle().await;
+    }
+    world.tolerate(&[], 0);
+    let faults = main.spawn((theme.faults)(client()));
+    complete_within(FAULTS_TIMEOUT, "the end of the faults", faults)
+        .await
+        .unwrap();
+    world.is_repaired.set(true);
+    world.fault_is_near.notify_waiters();
+    complete("the last operations of the clients", try_join_all(clients)).await;
+    if theme.workload == Workload::Full {
+        complete(
+            "the final checks",
+            main.spawn(checks::check_full_workload(client())),
+        )
+        .await;
+    } else if has_brokers {
+        complete(
+            "the final checks",
+            main.spawn(checks::check_writes(client())),
+        )
+        .await;
+    }
+    complete(
+        "a last change of the metadata",
+        main.spawn(checks::check_metadata(client())),
+    )
+    .await;
+    summary(&world, theme.workload)
+}
+
+async fn start_full_workload(
+    world: &Rc<World>,
+    processes: &[Rc<Process>],
+    acks: i16,
+) -> Vec<JoinHandle<()>> {
+    let client = || Client::new(world);
     let setup = processes[0].spawn(admin::create_workload_topics(client()));
     complete("the start of the cluster", setup).await;
 
     let mut clients = vec![processes[0].spawn(admin::run(client()))];
     for partition in 0..PARTITIONS {
-        for process in &processes {
+        for process in processes {
             clients.push(process.spawn(producer::run(client(), partition, acks)));
         }
-        clients.push(sim::pick(&processes).spawn(consumer::run(client(), partition)));
+        clients.push(sim::pick(processes).spawn(consumer::run(client(), partition)));
     }
     for (process, id) in processes.iter().zip(["first", "second"]) {
         clients.push(process.spawn(transactional_producer::run(world.clone(), id)));
     }
-    clients.push(sim::pick(&processes).spawn(committed_reader::run(world.clone())));
-    let faults = complete("the faults", faults::inject_and_repair(&world)).await;
-    world.is_repaired.set(true);
-    complete("the last operations of the clients", try_join_all(clients)).await;
-    complete(
-        "the final checks",
-        processes[0].spawn(checks::run(client())),
-    )
-    .await;
-
-    format!(
-        "{} nodes, {faults} faults, {} records, {}, {:?}, trace {:08x}",
-        world.cluster.nodes.len(),
-        world.history.borrow().record_count(),
-        world.history.borrow().transactions,
-        sim::elapsed(),
-        sim::trace_hash()
-    )
+    clients.push(sim::pick(processes).spawn(committed_reader::run(world.clone())));
+    clients
 }
 
-async fn complete<T>(
-    step: &str,
-    work: impl Future<Output = Result<T, tokio::task::JoinError>>,
-) -> T {
-    info!("waiting for {step}");
-    let ended = timeout(PROGRESS_TIMEOUT, work).await;
-    ended
-        .unwrap_or_else(|_| panic!("no progress in {step}"))
-        .unwrap()
+async fn start_writers(world: &Rc<World>, processes: &[Rc<Process>]) -> Vec<JoinHandle<()>> {
+    world.settle().await;
+    let setup = processes[0].spawn(writer::create_topic(Client::new(world)));
+    complete("the first topic", setup).await;
+    let start = |partition| sim::pick(processes).spawn(writer::run(world.clone(), partition));
+    (0..writer::PARTITIONS).map(start).collect()
+}
+
+async fn complete<T>(step: &str, work: impl Future<Output = Result<T, JoinError>>) -> T {
+    complete_within(PROGRESS_TIMEOUT, step, work).await.unwrap()
+}
+
+fn summary(world: &World, workload: Workload) -> String {
+    let (history, writes) = (world.history.borrow(), world.writes.borrow());
+    let mut parts = vec![
+        format!("{} nodes", world.cluster.nodes.len()),
+        format!(
+            "{} elections",
+            world.metadata.borrow().availability.elections
+        ),
+        format!("{} records", history.record_count() + writes.len()),
+    ];
+    match workload {
+        Workload::Full => parts.push(history.transactions.to_string()),
+        Workload::Groups => parts.push(history.groups.to_string()),
+        Workload::Light => {}
+    }
+    parts.extend(
+        writes
+            .losses
+            .iter()
+            .map(|condition| format!("inherent loss: {condition:?}")),
+    );
+    parts.push(format!(
+        "{:?}, trace {:08x}",
+        sim::elapsed(),
+        sim::trace_hash()
+    ));
+    parts.join(", ")
 }

@@ -98,7 +98,11 @@ pub(super) fn produce_request(topic: &str, partition: i32, batch: BatchBuilder) 
 }
 
 /// Returns the offset of the batch.
-async fn send(client: &mut Client, partition: i32, request: &ProduceRequest) -> Option<i64> {
+pub(super) async fn send(
+    client: &mut Client,
+    partition: i32,
+    request: &ProduceRequest,
+) -> Option<i64> {
     let leader = (client.leader(partition).await?, BROKER_PORT);
     let response = client
         .call_port(leader, request, VERSION_WITH_NAMES)

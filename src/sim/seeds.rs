@@ -1,23 +1,28 @@
 //! The tests of simulated clusters. Each seed runs in a new process of the test program, because
 //! only the first simulation in a process is repeatable.
 
-use std::env;
+use std::collections::BTreeMap;
 use std::process::{self, Command};
 use std::time::Duration;
+use std::{env, thread};
 
-use super::logging;
+use parking_lot::Mutex;
+
+use super::{logging, themes};
 use crate::os::disk::TempDir;
 use crate::os::sim::{self, process::Process};
 use crate::os::{clock, tasks};
 
 const SEED: &str = "BARNABAS_CLUSTER_SEED";
 const ACKS: &str = "BARNABAS_CLUSTER_ACKS";
-const DEFAULT_SEEDS: u64 = 100;
+const THEME: &str = "BARNABAS_CLUSTER_THEME";
+const DEFAULT_SEEDS: usize = 100;
 
 /// The real time after which a run counts as blocked.
 const RUN_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Runs `BARNABAS_CLUSTER_SEEDS` seeds from `BARNABAS_CLUSTER_FIRST` on, or the seed in [`SEED`].
+/// With [`THEME`], the seeds of other themes are skipped. No seed reaches `BARNABAS_CLUSTER_END`.
 #[test]
 fn clusters_lose_nothing() {
     if let Some(seed) = variable(SEED) {
@@ -25,26 +30,40 @@ fn clusters_lose_nothing() {
     }
     let first = variable("BARNABAS_CLUSTER_FIRST").unwrap_or(0);
     let count = variable("BARNABAS_CLUSTER_SEEDS").unwrap_or(DEFAULT_SEEDS);
-    let mut failed = Vec::new();
-    for seed in first..first + count {
-        match run_in_new_process(seed, &[]) {
-            Ok(summary) => println!("seed {seed}: {summary}"),
-            Err(failure) => {
-                println!("seed {seed} FAILED: {failure}");
-                failed.push(seed);
+    let jobs = variable("BARNABAS_CLUSTER_JOBS");
+    let jobs = jobs.unwrap_or_else(|| thread::available_parallelism().map_or(1, usize::from));
+    let end = variable("BARNABAS_CLUSTER_END").unwrap_or(u64::MAX);
+    let seeds = seeds_of(variable(THEME), first).take(count);
+    let seeds: Vec<_> = seeds.take_while(|seed| *seed < end).collect();
+    assert!(!seeds.is_empty(), "no seed is selected");
+    let (count, seeds) = (seeds.len(), Mutex::new(seeds.into_iter()));
+    let failures = Mutex::new(BTreeMap::new());
+    tasks::run_on_threads(jobs, || {
+        for seed in std::iter::from_fn(|| seeds.lock().next()) {
+            let name = format!("seed {seed} ({})", themes::of_seed(seed).name);
+            match run_in_new_process(seed, &[]) {
+                Ok(summary) => println!("{name}: {summary}"),
+                Err(failure) => {
+                    println!("{name} FAILED: {failure}");
+                    failures.lock().insert(seed, format!("{name}: {failure}"));
+                }
             }
         }
-    }
+    });
+    let failures: Vec<_> = failures.into_inner().into_values().collect();
     assert!(
-        failed.is_empty(),
-        "failed seeds: {failed:?}; to repeat one: {SEED}=N scripts/cluster-seeds"
+        failures.is_empty(),
+        "{} of {count} seeds failed; to repeat one: scripts/cluster-seeds --seed N\n{}",
+        failures.len(),
+        failures.join("\n")
     );
 }
 
 #[test]
 fn a_seed_repeats_its_run_with_and_without_logging() {
     let mut previous = String::new();
-    for seed in 0..8 {
+    for name in themes::names() {
+        let seed = seeds_of(Some(name.to_owned()), 0).next().unwrap();
         let first = run_in_new_process(seed, &[]).unwrap();
         let second = run_in_new_process(seed, &[("BARNABAS_LOG", "barnabas=debug")]).unwrap();
         assert_eq!(first, second, "seed {seed}");
@@ -55,8 +74,21 @@ fn a_seed_repeats_its_run_with_and_without_logging() {
 
 #[test]
 fn the_checks_find_the_records_that_acks_1_loses() {
-    let mut failures = (0..200).filter_map(|seed| run_in_new_process(seed, &[(ACKS, "1")]).err());
+    let seeds = seeds_of(Some("mixed".to_owned()), 0).take(200);
+    let mut failures = seeds.filter_map(|seed| run_in_new_process(seed, &[(ACKS, "1")]).err());
     assert!(failures.any(|failure| failure.contains("lost record")));
+}
+
+/// The seeds from `first` on, of one theme or of all.
+fn seeds_of(theme: Option<String>, first: u64) -> impl Iterator<Item = u64> {
+    let names = themes::names();
+    let is_known = theme.as_deref().is_none_or(|name| names.contains(&name));
+    assert!(is_known, "the themes are {}", names.join(", "));
+    (first..=u64::MAX).filter(move |seed| {
+        theme
+            .as_deref()
+            .is_none_or(|it| it == themes::of_seed(*seed).name)
+    })
 }
 
 /// Returns the summary of the run, which includes the hash of its trace, or why it failed.
@@ -80,6 +112,7 @@ fn run_in_new_process(seed: u64, variables: &[(&str, &str)]) -> Result<String, S
         .replace('\n', " ");
     match output.status.success() && report.contains("trace") {
         true => Ok(report),
+        false if output.status.code() == Some(1) => Err(report),
         false => Err(format!("{report} ({})", output.status)),
     }
 }
@@ -89,7 +122,13 @@ fn run_in_this_process(seed: u64) {
     // Nodes survive some panics, but each is a bug, unless its process has crashed before.
     std::panic::set_hook(Box::new(|panic| {
         if Process::current().is_none_or(|process| process.is_alive()) {
-            eprintln!("{panic}");
+            let message = panic.payload_as_str().unwrap_or("a panic");
+            let time = sim::is_active().then(|| format!(" at {:?}", sim::elapsed()));
+            eprintln!(
+                "{message} ({}{})",
+                panic.location().unwrap(),
+                time.unwrap_or_default()
+            );
             process::exit(1);
         }
     }));
@@ -99,7 +138,9 @@ fn run_in_this_process(seed: u64) {
     });
     watchdog.unwrap();
     let (dir, acks) = (TempDir::new(), variable(ACKS).unwrap_or(-1));
-    let summary = sim::run(seed, async || super::run(dir.path(), acks).await);
+    let summary = sim::run(seed, async || {
+        super::run(themes::of_seed(seed), dir.path(), acks).await
+    });
     eprintln!("{summary}");
 }
 

@@ -30,6 +30,8 @@ pub(crate) struct Host {
     pub(crate) disk_failure: Cell<Option<Failure>>,
     /// A crash that happens after this number of further disk operations.
     pub(crate) planned_crash: Cell<Option<(usize, Crash)>>,
+    /// The bytes that processes have read from files.
+    pub(crate) bytes_read: Cell<u64>,
     dir: PathBuf,
     boots: Cell<u32>,
     pub(super) operations: Arc<Mutex<OperationLog>>,
@@ -46,6 +48,7 @@ impl Host {
             disk_delay_ms: Cell::new(0),
             disk_failure: Cell::new(None),
             planned_crash: Cell::new(None),
+            bytes_read: Cell::new(0),
             dir,
             boots: Cell::new(0),
             operations: Arc::default(),
@@ -76,11 +79,34 @@ impl Host {
         operations.complete_failed_syncs();
     }
 
-    /// Puts in an empty disk. No process may run.
-    pub(crate) fn replace_disk(&self) {
-        std::fs::remove_dir_all(&self.dir).unwrap();
-        std::fs::create_dir(&self.dir).unwrap();
-        *self.operations.lock() = OperationLog::default();
+    /// Copies the disk at one instant, as the snapshot of a volume does; returns the copy.
+    pub(crate) fn copy_disk(&self) -> PathBuf {
+        let copy = self.unused_path();
+        copy_dir(&self.dir, &copy).unwrap();
+        copy
+    }
+
+    /// Puts in a copy, or else an empty disk, and returns the former disk. No process may run.
+    pub(crate) fn replace_disk(&self, copy: Option<&Path>) -> PathBuf {
+        let former = self.unused_path();
+        std::fs::rename(&self.dir, &former).unwrap();
+        match copy {
+            Some(copy) => std::fs::rename(copy, &self.dir).unwrap(),
+            None => std::fs::create_dir(&self.dir).unwrap(),
+        }
+        *self.operations.lock() = OperationLog::of_existing(&self.dir).unwrap();
+        former
+    }
+
+    /// Removes a directory for good, as an operator does. No process may run.
+    pub(crate) fn remove_dir(&self, dir: &Path) {
+        std::fs::remove_dir_all(dir).unwrap();
+        *self.operations.lock() = OperationLog::of_existing(&self.dir).unwrap();
+    }
+
+    fn unused_path(&self) -> PathBuf {
+        let mut paths = (0..u32::MAX).map(|number| self.dir.with_extension(number.to_string()));
+        paths.find(|path| !path.exists()).unwrap()
     }
 
     /// Boots the host if it has lost power. A random part of the unsynced changes is then gone.
@@ -97,6 +123,26 @@ impl Host {
     /// The time that the next piece of blocking work takes.
     pub(super) fn disk_delay(&self) -> Duration {
         super::millis(0..=self.disk_delay_ms.get())
+    }
+}
+
+fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {
+    std::fs::create_dir(to)?;
+    for entry in std::fs::read_dir(from)? {
+        let entry = entry?;
+        let copy = to.join(entry.file_name());
+        match entry.file_type()?.is_dir() {
+            true => copy_dir(&entry.path(), &copy)?,
+            false => drop(std::fs::copy(entry.path(), copy)?),
+        }
+    }
+    Ok(())
+}
+
+/// Adds to the bytes that the current host has read, if there is one.
+pub(in crate::os) fn count_read(bytes: impl FnOnce() -> u64) {
+    if let Some(process) = Process::current() {
+        process.host.bytes_read.update(|sum| sum + bytes());
     }
 }
 

@@ -91,6 +91,15 @@ pub(crate) fn pick<T: Clone>(choices: &[T]) -> T {
     choices[below(choices.len())].clone()
 }
 
+/// The elements in a random order.
+pub(crate) fn shuffled<T>(elements: impl IntoIterator<Item = T>) -> Vec<T> {
+    let mut elements: Vec<T> = elements.into_iter().collect();
+    for last in (1..elements.len()).rev() {
+        elements.swap(last, below(last + 1));
+    }
+    elements
+}
+
 /// A random duration in whole milliseconds, which is the resolution of timers.
 pub(crate) fn millis(range: RangeInclusive<usize>) -> Duration {
     let (min, max) = range.into_inner();

@@ -1,18 +1,19 @@
 //! TCP between simulated hosts.
 //!
 //! Each socket has a task that delivers its packets in order. A lost packet is sent again after a
-//! growing timeout and holds back the later ones. Buffers have no limit.
+//! growing timeout and holds back the later ones. A socket accepts only as many bytes as its send buffer
+//! has room for; receive buffers have no limit.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 use std::net::{IpAddr, Shutdown, SocketAddr};
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, BufMut, BytesMut};
-use tokio::sync::Mutex;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::{Mutex, oneshot};
 
 use super::process;
 use crate::os::clock;
@@ -20,6 +21,9 @@ use crate::os::disk::File;
 
 const RETRANSMISSION_MIN: Duration = Duration::from_millis(200);
 const RETRANSMISSION_MAX: Duration = Duration::from_secs(3);
+/// Connections that share a slow link take turns after this many bytes.
+const PACKET_BYTES_MAX: usize = 8 << 10;
+const DEFAULT_SEND_BUFFER_BYTES: usize = 64 << 10;
 
 thread_local! {
     static NETWORK: RefCell<Network> = RefCell::default();
@@ -30,12 +34,15 @@ thread_local! {
 pub(crate) struct Link {
     pub(crate) delay_ms_max: usize,
     pub(crate) loss_percent: usize,
+    /// The bandwidth, which all connections of the link share.
+    pub(crate) bytes_per_second: Option<usize>,
 }
 
 impl Link {
     pub(crate) const HEALTHY: Self = Self {
         delay_ms_max: 3,
         loss_percent: 0,
+        bytes_per_second: None,
     };
     pub(crate) const CUT: Self = Self {
         loss_percent: 100,
@@ -43,8 +50,69 @@ impl Link {
     };
 }
 
+/// What happens to a new connection instead of reaching its address.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Detour {
+    /// A firewall or a proxy refuses it.
+    Refused,
+    /// It reaches the same port of another host, as with a stale DNS entry.
+    To(IpAddr),
+    /// It passes a proxy, so the listener sees another port than the client has.
+    Proxy,
+}
+
 pub(crate) fn set_link(from: IpAddr, to: IpAddr, link: Link) {
     NETWORK.with_borrow_mut(|network| network.links.insert((from, to), link));
+}
+
+/// Sets or removes the detour of the connections that a host opens to an address from now on.
+pub(crate) fn set_detour(from: IpAddr, to: SocketAddr, detour: Option<Detour>) {
+    NETWORK.with_borrow_mut(|network| match detour {
+        Some(detour) => network.detours.insert((from, to), detour),
+        None => network.detours.remove(&(from, to)),
+    });
+}
+
+/// Sets the size of all send buffers.
+pub(crate) fn set_send_buffers(bytes: usize) {
+    NETWORK.with_borrow_mut(|network| network.send_buffer_bytes = Some(bytes));
+}
+
+/// Delays what a host sends on its present connections to an address. New connections work.
+pub(crate) fn stall_connections(from: IpAddr, to: SocketAddr, duration: Duration) {
+    NETWORK.with_borrow_mut(|network| {
+        let routes = network.sockets.values().map(|socket| socket.route);
+        for route in routes.filter(|route| route.from.ip() == from && route.to == to) {
+            network.stalls.insert(route.socket, clock::now() + duration);
+        }
+    });
+}
+
+/// Waits until the next data of one host has arrived at another.
+pub(crate) async fn next_data(from: IpAddr, to: IpAddr) {
+    let (sender, arrived) = oneshot::channel();
+    NETWORK.with_borrow_mut(|network| network.watchers.insert((from, to), sender));
+    arrived.await.expect("a link has one watcher at a time");
+}
+
+/// Ends the connections that a host has opened to an address, at both ends. A proxy closes them in
+/// order, so that each end takes that for an act of the other. Other connections are reset.
+pub(crate) fn end_connections_to(from: IpAddr, to: SocketAddr) {
+    let is_outgoing = |near: SocketAddr, far| near.ip() == from && far == to;
+    NETWORK.with_borrow_mut(|network| {
+        for socket in network.sockets.values_mut() {
+            let route = socket.route;
+            if is_outgoing(route.from, route.to) || is_outgoing(route.to, route.from) {
+                match network.proxied.contains(&(route.socket / 2)) {
+                    true => {
+                        socket.outgoing = None;
+                        socket.receive(Packet::End);
+                    }
+                    false => socket.receive(Packet::Reset),
+                }
+            }
+        }
+    });
 }
 
 /// Resets all connections of a host at both ends. Packets on their way are lost.
@@ -114,7 +182,7 @@ impl Listener {
 pub(crate) struct Stream(Route);
 
 impl Stream {
-    pub(in crate::os) async fn connect(to: SocketAddr) -> io::Result<Self> {
+    pub(in crate::os) async fn connect(mut to: SocketAddr) -> io::Result<Self> {
         if !process::current().is_alive() {
             return Err(io::ErrorKind::NotConnected.into());
         }
@@ -122,6 +190,11 @@ impl Stream {
             network.connections += 1;
             let port = 32_768 + u16::try_from(network.connections % 32_768).unwrap();
             let from = SocketAddr::new(process::current().host.ip(), port);
+            match network.detours.get(&(from.ip(), to)) {
+                Some(Detour::To(other)) => to.set_ip(*other),
+                Some(Detour::Proxy) => drop(network.proxied.insert(network.connections)),
+                Some(Detour::Refused) | None => {}
+            }
             let socket = 2 * network.connections;
             network.open(Route { socket, from, to }, Packet::Connect)
         });
@@ -156,22 +229,76 @@ impl Stream {
         })
     }
 
-    /// Sends the bytes, or sometimes only the first of them; returns their number.
-    pub(in crate::os) fn send(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+    /// Sends as many bytes as the buffer has room for, or sometimes fewer; returns their number.
+    pub(in crate::os) fn try_send(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        let room = self.room()?;
         let mut bytes = BytesMut::new();
-        slices.iter().for_each(|slice| bytes.put_slice(slice));
+        for slice in slices {
+            bytes.put_slice(&slice[..slice.len().min(room - bytes.len())]);
+        }
         if super::one_in(32) {
             bytes.truncate(1 + super::below(bytes.len()));
         }
         let len = bytes.len();
-        self.with_socket(|socket| socket.send(Packet::Data(bytes)))?;
+        self.with_socket(|socket| socket.send(bytes))?;
         Ok(len)
     }
 
-    pub(in crate::os) fn send_file(&self, file: &File, at: u64, len: usize) -> io::Result<usize> {
-        let mut bytes = vec![0; len];
+    pub(in crate::os) fn poll_send(
+        &self,
+        cx: &Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        ready!(self.poll_write_ready(cx));
+        Poll::Ready(self.try_send(slices))
+    }
+
+    pub(in crate::os) async fn send(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        std::future::poll_fn(|cx| self.poll_send(cx, slices)).await
+    }
+
+    pub(in crate::os) fn try_send_file(
+        &self,
+        file: &File,
+        at: u64,
+        len: usize,
+    ) -> io::Result<usize> {
+        let mut bytes = vec![0; len.min(self.room()?)];
         let len = file.read_at(&mut bytes, at)?;
-        self.send(&[IoSlice::new(&bytes[..len])])
+        self.try_send(&[IoSlice::new(&bytes[..len])])
+    }
+
+    pub(in crate::os) async fn send_file(
+        &self,
+        file: &File,
+        at: u64,
+        len: usize,
+    ) -> io::Result<usize> {
+        self.writable().await;
+        self.try_send_file(file, at, len)
+    }
+
+    pub(in crate::os) async fn writable(&self) {
+        std::future::poll_fn(|cx| self.poll_write_ready(cx)).await;
+    }
+
+    fn poll_write_ready(&self, cx: &Context<'_>) -> Poll<()> {
+        let polled = self.with_socket(|socket| {
+            if socket.room > 0 {
+                return Ok(Poll::Ready(()));
+            }
+            socket.writer = Some(cx.waker().clone());
+            Ok(Poll::Pending)
+        });
+        polled.unwrap_or(Poll::Ready(()))
+    }
+
+    /// The free bytes of the send buffer; fails if there are none.
+    fn room(&self) -> io::Result<usize> {
+        self.with_socket(|socket| match socket.room {
+            0 => Err(io::ErrorKind::WouldBlock.into()),
+            room => Ok(room),
+        })
     }
 
     pub(in crate::os) fn shut_down(&self, half: Shutdown) -> io::Result<()> {
@@ -218,6 +345,15 @@ struct Network {
     sockets: BTreeMap<u64, Socket>,
     connections: u64,
     links: BTreeMap<(IpAddr, IpAddr), Link>,
+    /// When each link with a limited bandwidth has sent the packets that it has begun.
+    busy_until: BTreeMap<(IpAddr, IpAddr), Instant>,
+    watchers: BTreeMap<(IpAddr, IpAddr), oneshot::Sender<()>>,
+    detours: BTreeMap<(IpAddr, SocketAddr), Detour>,
+    /// The numbers of the connections that pass a proxy.
+    proxied: BTreeSet<u64>,
+    /// The sockets whose packets are held back, and until when.
+    stalls: BTreeMap<u64, Instant>,
+    send_buffer_bytes: Option<usize>,
     powered_off: BTreeSet<IpAddr>,
     power_losses: BTreeMap<IpAddr, u32>,
 }
@@ -237,6 +373,9 @@ struct Socket {
     outgoing: Option<UnboundedSender<(Instant, Packet)>>,
     received: BytesMut,
     reader: Option<Waker>,
+    /// The free bytes of the send buffer, which holds data until it has arrived.
+    room: usize,
+    writer: Option<Waker>,
     is_accepted: bool,
     has_ended: bool,
     is_reset: bool,
@@ -259,6 +398,8 @@ impl Network {
             outgoing: Some(self.start_sending(route, first)),
             received: BytesMut::new(),
             reader: None,
+            room: self.send_buffer_bytes.unwrap_or(DEFAULT_SEND_BUFFER_BYTES),
+            writer: None,
             is_accepted: false,
             has_ended: false,
             is_reset: false,
@@ -287,9 +428,34 @@ impl Network {
         link.copied().unwrap_or(Link::HEALTHY)
     }
 
+    /// The time at which a stall and the bandwidth let a packet pass, unless it passes at once.
+    fn reserve_link(&mut self, route: Route, packet: &Packet) -> Option<Instant> {
+        if let Some(until) = self.stalls.remove(&route.socket) {
+            return Some(until);
+        }
+        let (Packet::Data(bytes), Some(rate)) = (packet, self.link(route).bytes_per_second) else {
+            return None;
+        };
+        let link = (route.from.ip(), route.to.ip());
+        let until = self.busy_until.entry(link).or_insert_with(clock::now);
+        let micros = bytes.len() as u64 * 1_000_000 / rate as u64;
+        *until = clock::now().max(*until) + Duration::from_micros(micros);
+        Some(*until)
+    }
+
     fn deliver(&mut self, route: Route, packet: Packet) {
         super::trace((route.socket, &packet));
-        let back = Route {
+        if let Packet::Data(bytes) = &packet {
+            if let Some(sender) = self.sockets.get_mut(&route.socket) {
+                sender.room += bytes.len();
+                sender.wake_writer();
+            }
+            if let Some(watcher) = self.watchers.remove(&(route.from.ip(), route.to.ip())) {
+                // The watcher may have given up.
+                let _ = watcher.send(());
+            }
+        }
+        let mut back = Route {
             socket: route.socket ^ 1,
             from: route.to,
             to: route.from,
@@ -297,8 +463,13 @@ impl Network {
         if let Some(socket) = self.sockets.get_mut(&back.socket) {
             return socket.receive(packet);
         }
+        let detour = self.detours.get(&(route.from.ip(), route.to));
+        let is_refused = matches!(detour, Some(Detour::Refused));
         match (packet, self.listeners.get(&route.to).cloned()) {
-            (Packet::Connect, Some(backlog)) if !backlog.is_closed() => {
+            (Packet::Connect, Some(backlog)) if !backlog.is_closed() && !is_refused => {
+                if self.proxied.contains(&(route.socket / 2)) {
+                    back.to.set_port(route.from.port() - 16_384);
+                }
                 backlog.send(self.open(back, Packet::Accept)).unwrap();
             }
             (Packet::End | Packet::Reset, _) => {}
@@ -312,10 +483,20 @@ impl Socket {
         self.has_ended || !self.received.is_empty()
     }
 
-    fn send(&self, packet: Packet) -> io::Result<()> {
+    fn send(&mut self, mut bytes: BytesMut) -> io::Result<()> {
         let outgoing = self.outgoing.as_ref().ok_or(io::ErrorKind::BrokenPipe)?;
-        outgoing.send((clock::now(), packet)).unwrap();
+        self.room -= bytes.len();
+        while !bytes.is_empty() {
+            let packet = Packet::Data(bytes.split_to(bytes.len().min(PACKET_BYTES_MAX)));
+            outgoing.send((clock::now(), packet)).unwrap();
+        }
         Ok(())
+    }
+
+    fn wake_writer(&mut self) {
+        if let Some(writer) = self.writer.take() {
+            writer.wake();
+        }
     }
 
     fn receive(&mut self, packet: Packet) {
@@ -323,7 +504,10 @@ impl Socket {
             Packet::Connect | Packet::Accept => self.is_accepted = true,
             Packet::Data(bytes) => self.received.unsplit(bytes),
             Packet::End => self.has_ended = true,
-            Packet::Reset => self.is_reset = true,
+            Packet::Reset => {
+                self.is_reset = true;
+                self.wake_writer();
+            }
         }
         if let Some(reader) = self.reader.take() {
             reader.wake();
@@ -342,6 +526,10 @@ async fn transmit(
         let next = packets.recv().await;
         let (sent, packet) = next.unwrap_or_else(|| (clock::now(), Packet::End));
         clock::sleep_until(sent + super::millis(0..=link().delay_ms_max)).await;
+        if let Some(turn) = NETWORK.with_borrow_mut(|network| network.reserve_link(route, &packet))
+        {
+            clock::sleep_until(turn).await;
+        }
         let mut timeout = RETRANSMISSION_MIN;
         while super::below(100) < link().loss_percent {
             clock::sleep(timeout).await;

@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::host::Host;
-use super::net::{Link, set_link};
+use super::net::{Detour, Link, end_connections_to, set_detour, set_link, stall_connections};
 use super::process::{Crash, Process};
 use crate::os::disk::{Disk, OpenMode, TempDir};
 use crate::os::net::{self, SocketOptions, TcpStream};
@@ -90,6 +90,66 @@ fn a_cut_holds_back_one_direction_until_it_is_repaired() {
         assert!(!server.is_alive(), "the server has read to the end");
         set_link(from, to, Link::HEALTHY);
         assert_eq!(soon(stream.read_u16()).await, Ok(0x0102));
+    });
+}
+
+#[test]
+fn a_detour_affects_only_new_connections() {
+    with_echo_server(async |_, mut stream| {
+        let (client, server) = (stream.local_addr().unwrap(), stream.peer_addr().unwrap());
+        set_detour(client.ip(), server, Some(Detour::Refused));
+        assert_eq!(connect().await.err(), Some(ErrorKind::ConnectionRefused));
+        stream.write_u8(1).await.unwrap();
+        assert_eq!(soon(stream.read_u8()).await, Ok(1));
+
+        set_detour(client.ip(), server, None);
+        let unused = ([127, 0, 1, 3], 7).into();
+        set_detour(client.ip(), unused, Some(Detour::To(server.ip())));
+        let detoured = soon(net::connect("127.0.1.3", 7)).await.unwrap();
+        assert_eq!(detoured.peer_addr().unwrap(), server);
+    });
+}
+
+#[test]
+fn a_proxy_closes_its_connections_in_order() {
+    with_echo_server(async |_, mut direct| {
+        let (client, server) = (direct.local_addr().unwrap(), direct.peer_addr().unwrap());
+        set_detour(client.ip(), server, Some(Detour::Proxy));
+        let mut proxied = connect().await.unwrap();
+        end_connections_to(client.ip(), server);
+        assert_eq!(soon(proxied.read_u8()).await, Err(ErrorKind::UnexpectedEof));
+        assert_eq!(
+            soon(direct.read_u8()).await,
+            Err(ErrorKind::ConnectionReset)
+        );
+    });
+}
+
+#[test]
+fn a_stall_delays_only_present_connections() {
+    with_echo_server(async |_, mut stream| {
+        let (client, server) = (stream.local_addr().unwrap(), stream.peer_addr().unwrap());
+        stall_connections(client.ip(), server, Duration::from_secs(25));
+        stream.write_u8(1).await.unwrap();
+        assert_eq!(soon(stream.read_u8()).await, Err(ErrorKind::TimedOut));
+        assert!(connect().await.is_ok());
+        assert_eq!(soon(stream.read_u8()).await, Err(ErrorKind::TimedOut));
+        assert_eq!(soon(stream.read_u8()).await, Ok(1));
+    });
+}
+
+#[test]
+fn a_slow_link_holds_up_the_writer_once_the_send_buffer_is_full() {
+    with_echo_server(async |server, mut stream| {
+        server.freeze();
+        let slow = Link {
+            bytes_per_second: Some(64 << 10),
+            ..Link::HEALTHY
+        };
+        set_link(stream.local_addr().unwrap().ip(), server.host.ip(), slow);
+        let start = super::elapsed();
+        stream.write_all(&vec![0; 4 * (64 << 10)]).await.unwrap();
+        assert_eq!((super::elapsed() - start).as_secs(), 3);
     });
 }
 

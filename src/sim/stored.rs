@@ -1,0 +1,73 @@
+//! Reads the logs on the disks of nodes, unnoticed by their processes.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::admin::METADATA_TOPIC;
+use super::node::SimNode;
+use crate::os::disk::Disk;
+use crate::protocol::records::batch::{Batch, Batches};
+
+/// The batch that contains each offset.
+pub(super) type StoredLog = BTreeMap<i64, Vec<u8>>;
+
+/// The directory of a replica.
+pub(super) fn replica_dir(node: &SimNode, name: &str) -> PathBuf {
+    let dirs = node.config.data_dirs();
+    let mut dirs = dirs.iter().map(|dir| Path::new(dir).join(name));
+    let dir = dirs.find(|dir| dir.exists());
+    dir.unwrap_or_else(|| panic!("a replica is missing: node {} lacks {name}", node.id()))
+}
+
+/// The files of a replica's segments by their base offsets.
+pub(super) fn segments(node: &SimNode, name: &str) -> BTreeMap<i64, PathBuf> {
+    files_by_offset(&replica_dir(node, name), ".log")
+}
+
+pub(super) fn stored_log(node: &SimNode, name: &str) -> StoredLog {
+    let mut log = StoredLog::new();
+    for path in segments(node, name).values() {
+        for batch in Batches::new(&fs::read(path).unwrap()) {
+            let batch = batch.unwrap();
+            let offsets = batch.header.base_offset..batch.header.next_offset();
+            log.extend(offsets.map(|offset| (offset, batch.bytes().to_vec())));
+        }
+    }
+    log
+}
+
+/// The directory of the metadata log in a data directory.
+pub(super) fn metadata_log_dir(data_dir: &Path) -> PathBuf {
+    data_dir.join(format!("{METADATA_TOPIC}-0"))
+}
+
+/// Whether a data directory has this batch of metadata, or a snapshot that includes its offsets.
+pub(super) fn has_metadata(data_dir: &Path, batch: &Batch<'_>) -> bool {
+    let dir = metadata_log_dir(data_dir);
+    let is_in_segment = |(_, path): (_, &PathBuf)| {
+        let content = fs::read(path).unwrap();
+        // A crash may have torn the last batch.
+        let mut stored = Batches::new(&content).map_while(Result::ok);
+        stored.any(|stored| stored.bytes() == batch.bytes())
+    };
+    let segments = files_by_offset(&dir, ".log");
+    let segment = segments.range(..=batch.header.base_offset).next_back();
+    segment.is_some_and(is_in_segment) || {
+        let newest = files_by_offset(&dir, ".checkpoint").pop_last();
+        newest.is_some_and(|(end_offset, _)| end_offset >= batch.header.next_offset())
+    }
+}
+
+/// The files with this suffix, by the offset at the start of their names.
+fn files_by_offset(dir: &Path, suffix: &str) -> BTreeMap<i64, PathBuf> {
+    let with_offset = |name: &str| {
+        let offset = name.strip_suffix(suffix)?.split('-').next()?;
+        Some((offset.parse().ok()?, dir.join(name)))
+    };
+    let files = Disk.list(dir).unwrap_or_default();
+    files
+        .iter()
+        .filter_map(|file| with_offset(&file.name))
+        .collect()
+}

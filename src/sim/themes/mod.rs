@@ -1,0 +1,162 @@
+//! The families of faults. Faults at uniformly random times rarely meet a window of a few milliseconds,
+//! so a seed has a theme: an outline whose nodes, times, durations and orders are random, and whose
+//! faults may wait for an event.
+//!
+//! A theme begins in a settled cluster in which no broker may be fenced and no controller be elected.
+//! It declares what its faults can explain (`World::tolerate`), and repairs everything before it ends.
+
+mod addresses;
+mod copies;
+mod links;
+mod options;
+mod outage;
+mod snapshots;
+mod unclean;
+mod voter_disks;
+
+use std::ops::RangeInclusive;
+
+use futures_util::future::LocalBoxFuture;
+
+use super::client::Client;
+use super::cluster::{BOTH, BROKER, CONTROLLER, Layout, Timeouts};
+use super::{World, faults};
+use crate::os::{clock, sim};
+
+/// A family of faults, with the clusters and the clients that it needs.
+pub(super) struct Theme {
+    pub(super) name: &'static str,
+    pub(super) layouts: &'static [Layout],
+    pub(super) timeouts: Timeouts,
+    pub(super) workload: Workload,
+    pub(super) faults: fn(Client) -> LocalBoxFuture<'static, ()>,
+}
+
+/// The clients that run during the faults.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Workload {
+    /// Idempotent and transactional producers, consumers and an administrator.
+    Full,
+    /// The `writer` and members of groups.
+    Groups,
+    /// The `writer`, if the cluster has brokers.
+    Light,
+}
+
+const THREE: Layout = &[BOTH; 3];
+const FIVE: Layout = &[BOTH; 5];
+const WITH_BROKERS: Layout = &[BOTH, BOTH, BOTH, BROKER, BROKER];
+const ALL_ROLES: Layout = &[CONTROLLER, BOTH, BOTH, BROKER, BROKER];
+const ONE_CONTROLLER: Layout = &[CONTROLLER, BROKER, BROKER, BROKER];
+const THREE_CONTROLLERS: Layout = &[CONTROLLER; 3];
+const FIVE_CONTROLLERS: Layout = &[CONTROLLER; 5];
+
+const MIXED: Theme = Theme {
+    name: "mixed",
+    layouts: &[THREE, THREE, THREE, FIVE, WITH_BROKERS, ALL_ROLES],
+    timeouts: Timeouts::Short,
+    workload: Workload::Full,
+    faults: |client| Box::pin(faults::run(client)),
+};
+const GROUPS: Theme = Theme {
+    name: "groups",
+    workload: Workload::Groups,
+    ..MIXED
+};
+
+macro_rules! light_theme {
+    ($name:literal, $faults:path, $layouts:expr) => {
+        Theme {
+            name: $name,
+            layouts: &$layouts,
+            timeouts: Timeouts::Default,
+            workload: Workload::Light,
+            faults: |client| Box::pin($faults(client)),
+        }
+    };
+}
+
+const LINKS: Theme = light_theme!("links", links::run, [THREE, THREE, WITH_BROKERS, ALL_ROLES]);
+const ADDRESSES: Theme = light_theme!("addresses", addresses::run, [THREE, THREE, FIVE, ALL_ROLES]);
+const OUTAGE: Theme = light_theme!(
+    "outage",
+    outage::run,
+    [THREE, THREE, THREE, ONE_CONTROLLER, ALL_ROLES]
+);
+const COPIES: Theme = light_theme!("copies", copies::run, [THREE, ONE_CONTROLLER, ALL_ROLES]);
+const UNCLEAN: Theme = light_theme!("unclean", unclean::run, [ONE_CONTROLLER]);
+const OPTIONS: Theme = light_theme!("options", options::run, [THREE, THREE, ALL_ROLES]);
+const SNAPSHOTS: Theme = light_theme!(
+    "snapshots",
+    snapshots::run,
+    [THREE_CONTROLLERS, THREE_CONTROLLERS, FIVE_CONTROLLERS]
+);
+
+const OF_VOTERS: [Layout; 4] = [
+    THREE,
+    THREE_CONTROLLERS,
+    THREE_CONTROLLERS,
+    FIVE_CONTROLLERS,
+];
+const EMPTY_VOTER: Theme = light_theme!("empty-voter", voter_disks::interrupt_copy, OF_VOTERS);
+const DEPOSED_LEADER: Theme = light_theme!(
+    "deposed-leader",
+    voter_disks::meet_deposed_leader,
+    OF_VOTERS
+);
+const LOST_MAJORITY: Theme = light_theme!("lost-majority", voter_disks::lose_majority, OF_VOTERS);
+
+/// The theme of each seed modulo the length of this list.
+const THEMES: [&Theme; 20] = [
+    &MIXED,
+    &LINKS,
+    &ADDRESSES,
+    &EMPTY_VOTER,
+    &OUTAGE,
+    &MIXED,
+    &LINKS,
+    &COPIES,
+    &DEPOSED_LEADER,
+    &SNAPSHOTS,
+    &MIXED,
+    &LINKS,
+    &ADDRESSES,
+    &EMPTY_VOTER,
+    &OUTAGE,
+    &MIXED,
+    &GROUPS,
+    &UNCLEAN,
+    &LOST_MAJORITY,
+    &OPTIONS,
+];
+
+pub(super) fn of_seed(seed: u64) -> &'static Theme {
+    THEMES[usize::try_from(seed % THEMES.len() as u64).unwrap()]
+}
+
+pub(super) fn names() -> Vec<&'static str> {
+    let mut names = THEMES.map(|theme| theme.name).to_vec();
+    names.sort_unstable();
+    names.dedup();
+    names
+}
+
+async fn sleep_ms(range: RangeInclusive<usize>) {
+    clock::sleep(sim::millis(range)).await;
+}
+
+/// Wakes the clients, and waits until some of their requests are under way.
+async fn stir_clients(world: &World) {
+    world.fault_is_near.notify_waiters();
+    sleep_ms(0..=12).await;
+}
+
+/// Starts the nodes that do not run, in a random order and with random pauses.
+async fn start_all(world: &World) {
+    for node in sim::shuffled(&world.cluster.nodes) {
+        if !node.process().is_alive() {
+            node.start();
+            sleep_ms(sim::pick(&[0..=20, 0..=3000])).await;
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! What the faults, the clients and the checks of a run share.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::timeout;
+use tracing::info;
+
+use super::cluster::Cluster;
+use super::history::History;
+use super::metadata_history::MetadataHistory;
+use super::writer::{self, InherentLoss, Writes};
+use crate::base::NodeId;
+use crate::metadata::image::MetadataImage;
+use crate::metadata::image::topics::Partition;
+use crate::os::sim::{self, process::Process};
+use crate::quorum::inspection;
+
+/// The virtual time in which a cluster without faults must complete a step.
+pub(super) const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(super) struct World {
+    pub(super) cluster: Cluster,
+    pub(super) history: RefCell<History>,
+    pub(super) metadata: RefCell<MetadataHistory>,
+    pub(super) writes: RefCell<Writes>,
+    /// Wakes the clients, so that requests are under way when a fault begins.
+    pub(super) fault_is_near: Notify,
+    pub(super) is_repaired: Cell<bool>,
+    metadata_applied: Notify,
+}
+
+impl World {
+    /// Creates the world, which checks all metadata that nodes apply from now on.
+    pub(super) fn new(cluster: Cluster) -> Rc<Self> {
+        let world = Rc::new(Self {
+            cluster,
+            history: RefCell::default(),
+            metadata: RefCell::default(),
+            writes: RefCell::default(),
+            fault_is_near: Notify::new(),
+            is_repaired: Cell::new(false),
+            metadata_applied: Notify::new(),
+        });
+        let weak = Rc::downgrade(&world);
+        inspection::inspect(move |applied| {
+            let process = Process::current().filter(|process| process.is_alive());
+            if let (Some(world), Some(process)) = (weak.upgrade(), process) {
+                let mut metadata = world.metadata.borrow_mut();
+                metadata.saw_applied(&world.cluster, process.host.id.into(), applied);
+                world.metadata_applied.notify_waiters();
+            }
+        });
+        world
+    }
+
+    /// The pause of a client between two operations.
+    pub(super) async fn pause(&self, ms_max: usize) {
+        let _ = timeout(sim::millis(0..=ms_max), self.fault_is_near.notified()).await;
+    }
+
+    /// The newest committed metadata.
+    pub(super) fn image(&self) -> Rc<MetadataImage> {
+        self.metadata.borrow().image()
+    }
+
+    /// A partition of the `writer` in the newest committed metadata.
+    pub(super) fn partition(&self, index: i32) -> Partition {
+        let image = self.image();
+        let topic = image.topics.topic_by_name(writer::TOPIC).unwrap();
+        Partition::clone(&topic.partitions[&index])
+    }
+
+    /// The voter that was elected last.
+    pub(super) fn controller(&self) -> i32 {
+        self.metadata.borrow().controller
+    }
+
+    /// The other voters in a random order.
+    pub(super) fn standby_controllers(&self) -> Vec<i32> {
+        let voters = self.cluster.voters().into_iter();
+        sim::shuffled(voters.filter(|id| *id != self.controller()))
+    }
+
+    /// Waits for a condition on the metadata.
+    pub(super) async fn until(&self, what: &str, condition: impl Fn() -> bool) {
+        self.within(PROGRESS_TIMEOUT, what, condition).await;
+    }
+
+    /// Like [`Self::until`], with another limit.
+    pub(super) async fn within(&self, limit: Duration, what: &str, condition: impl Fn() -> bool) {
+        let met = async {
+            while !condition() {
+                self.metadata_applied.notified().await;
+            }
+        };
+        complete_within(limit, what, met).await;
+    }
+
+    /// Waits until all brokers are unfenced, all replicas are in sync, and all nodes know that.
+    pub(super) async fn settle(&self) {
+        let is_settled = || {
+            let (metadata, image) = (self.metadata.borrow(), self.image());
+            let is_active = |id: i32| {
+                let broker = image.brokers.registration(NodeId(id));
+                let node = self.cluster.node(id);
+                broker.is_some_and(|it| {
+                    it.is_active() && node.is_healthy_since(metadata.time_of(it.epoch))
+                })
+            };
+            let is_current = |id| metadata.applied_offset(id) == metadata.end_offset();
+            let mut partitions = image.topics.iter().flat_map(|it| it.partitions.values());
+            metadata.end_offset() > 0
+                && self.cluster.ids().into_iter().all(is_current)
+                && self.cluster.brokers().into_iter().all(is_active)
+                && partitions.all(|it| it.isr.len() == it.replicas.len())
+        };
+        self.until("a cluster that settles", is_settled).await;
+    }
+
+    /// From now on, only the sessions of these brokers may expire, and only so many elections follow.
+    pub(super) fn tolerate(&self, silenced: &[i32], elections: usize) {
+        let mut metadata = self.metadata.borrow_mut();
+        metadata.availability.tolerate(silenced, elections);
+    }
+
+    /// From now on, any session may expire at its timeout, and elections are not counted.
+    pub(super) fn tolerate_everything(&self) {
+        self.tolerate(&self.cluster.ids(), usize::MAX);
+    }
+
+    /// Records that a node loses written records now. That can only harm partitions that it led last.
+    pub(super) fn loses_records(&self, node: i32) {
+        if !self.cluster.brokers().contains(&node) {
+            return;
+        }
+        for index in 0..writer::PARTITIONS {
+            let partition = self.partition(index);
+            if partition.leader.0 == node || partition.last_known_elr == [NodeId(node)] {
+                let mut writes = self.writes.borrow_mut();
+                writes.excuse(InherentLoss::LastLeaderLostRecords, index, Duration::ZERO);
+            }
+        }
+    }
+
+    /// Gives a node whose process has ended an empty disk.
+    pub(super) fn erase_disk(&self, node: i32) {
+        self.loses_records(node);
+        self.cluster.node(node).replace_disk(None);
+    }
+}
+
+/// Fails the run unless `work` ends in time.
+pub(super) async fn complete_within<T>(
+    limit: Duration,
+    what: &str,
+    work: impl Future<Output = T>,
+) -> T {
+    info!("waiting for {what}");
+    let ended = timeout(limit, work).await;
+    ended.unwrap_or_else(|_| panic!("no progress: waited {limit:?} for {what}"))
+}
