@@ -18,6 +18,7 @@ use crate::metadata::record::{
 use crate::metadata::version::MetadataVersion;
 use crate::protocol::error::{ErrorCode, Refusal};
 
+use super::last_replicas::is_on_lost_disk;
 use super::requests::{
     BrokerEpoch, BrokerExited, Heartbeat, HeartbeatReply, RegisterBroker, RegisterController,
     UnregisterBroker,
@@ -206,10 +207,7 @@ impl ControllerState {
             broker_with_lost_replica: Some(id),
             ..restarted
         };
-        let is_lost = |p: &Partition| {
-            let directory = p.directory(id);
-            directory.is_some_and(|it| !it.is_reserved() && !request.directories.contains(&it))
-        };
+        let is_lost = |p: &Partition| is_on_lost_disk(p, id, &request.directories);
         let is_member = |p: &Partition| p.isr.contains(&id) || (!was_clean && p.elr.contains(&id));
         self.last_replicas.remove_lost(&self.image, id, is_lost);
         let mut records = self.leader_and_isr_updates(restarted, |p| is_member(p) && !is_lost(p));
@@ -275,6 +273,9 @@ impl ControllerState {
         // A partition must not get a leader whose directory the same heartbeat reports as failed.
         let is_confirmed_now =
             (offline.is_empty() || current != next) && self.sessions.confirm(id, now.instant);
+        if is_confirmed_now {
+            self.last_replicas.confirm_leader(&self.image, id);
+        }
         let mut records = Vec::new();
         if current != next {
             info!(broker = %id, ?current, ?next, "the state of a broker changes");
@@ -379,6 +380,7 @@ impl ControllerState {
             for broker in self.image.alive_brokers() {
                 if exited.responding.contains(&broker.epoch) {
                     self.sessions.confirm(broker.id, now.instant);
+                    self.last_replicas.confirm_leader(&self.image, broker.id);
                 }
             }
             // Other partitions may have waited for one of the brokers that responded.

@@ -148,6 +148,47 @@ fn a_last_leader_with_a_new_disk_leaves_the_partition_to_another_replica() {
     }
 }
 
+#[test]
+fn followers_that_return_before_a_leader_with_a_new_disk_are_remembered() {
+    // The brokers with new disks, whether the leader was alive meanwhile, and its successor.
+    let cases: [(&[i32], _, _); 3] = [
+        (&[1], false, NodeId(3)),
+        (&[1, 3], false, NodeId(2)),
+        (&[1], true, NO_LEADER),
+    ];
+    for (new_disks, was_alive, successor) in cases {
+        for has_expired in [false, true] {
+            let (mut cluster, [one, ..]) = with_topic(new_cluster());
+            cluster.story.reloads();
+            let restart = |cluster: &mut TestCluster, id: i32| {
+                let mut request = cluster.registration(id, -1);
+                if new_disks.contains(&id) {
+                    request.directories =
+                        vec![DirectoryId(uuid(900 + u64::from(id.unsigned_abs())))];
+                }
+                let (id, epoch) = (NodeId(id), cluster.send(request).unwrap());
+                cluster.send_heartbeat(BrokerProcess { id, epoch });
+                BrokerProcess { id, epoch }
+            };
+            let followers = [2, 3].map(|id| restart(&mut cluster, id));
+            assert_eq!(cluster.partition("t", 0).isr, node_ids([1]));
+            if was_alive {
+                cluster.send_heartbeat(one);
+            }
+            if has_expired {
+                cluster.story.sleeps(secs(10));
+            }
+            restart(&mut cluster, 1);
+            for follower in followers {
+                cluster.send_heartbeat(follower);
+            }
+            let partition = cluster.partition("t", 0);
+            assert_eq!(partition.leader, successor, "{new_disks:?}: {partition:?}");
+            cluster.check_reload();
+        }
+    }
+}
+
 /// Starts three brokers, and creates the topic `t` with broker 1 as its leader.
 fn with_topic(mut cluster: TestCluster) -> (TestCluster, [BrokerProcess; 3]) {
     let brokers = [1, 2, 3].map(|id| cluster.start_broker(id, -1));

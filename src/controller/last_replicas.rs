@@ -4,15 +4,21 @@
 //! leader replicas the last member of the ISR. This list supplies the next best if that replica has
 //! lost its disk, or is only the slowest to return. It is kept in memory, so a new controller knows
 //! only those that the metadata still names.
+//!
+//! A leader that is in doubt (see `sessions`) may be down already. The replicas that leave its ISR
+//! meanwhile have then missed nothing, so they stay on the list until it shows a sign of life.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
-use crate::base::{NodeId, TopicId};
+use super::sessions::BrokerSessions;
+use crate::base::{DirectoryId, NodeId, TopicId};
 use crate::metadata::image::MetadataImage;
+use crate::metadata::image::brokers::EMPTY;
 use crate::metadata::image::topics::Partition;
-use crate::metadata::record::{NO_LEADER, NO_LEADER_CHANGE, Record};
+use crate::metadata::record::{NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord, Record};
 
-/// For each partition without a leader: its last leader, and then the rest of its ISR and ELR.
+/// For each partition whose leader is gone or in doubt: its last leader, the rest of its ISR and
+/// ELR, and then their former members, the latest first.
 #[derive(Debug, Default)]
 pub(super) struct LastReplicas(HashMap<(TopicId, i32), Vec<NodeId>>);
 
@@ -27,22 +33,57 @@ impl LastReplicas {
     }
 
     /// Follows a record that is about to change `image`.
-    pub(super) fn before_replay(&mut self, image: &MetadataImage, record: &Record) {
-        if let Record::RemoveTopic(removed) = record {
-            self.0.retain(|(topic, _), _| *topic != removed.topic_id);
+    pub(super) fn before_replay(
+        &mut self,
+        image: &MetadataImage,
+        sessions: &BrokerSessions,
+        record: &Record,
+    ) {
+        match record {
+            Record::RemoveTopic(removed) => {
+                self.0.retain(|(topic, _), _| *topic != removed.topic_id);
+            }
+            Record::PartitionChange(change) => self.before_change(image, sessions, change),
+            // The changes that precede a registration still name the broker.
+            Record::RegisterBroker(broker) => {
+                let id = broker.broker_id;
+                self.remove_lost(image, id, |it| is_on_lost_disk(it, id, &broker.log_dirs));
+            }
+            _ => {}
         }
-        let Record::PartitionChange(change) = record else {
+    }
+
+    fn before_change(
+        &mut self,
+        image: &MetadataImage,
+        sessions: &BrokerSessions,
+        change: &PartitionChangeRecord,
+    ) {
+        let key = (change.topic_id, change.partition_id);
+        let Some(partition) = image.partition_by_id(key.0, key.1) else {
             return;
         };
-        let key = (change.topic_id, change.partition_id);
-        if change.leader == NO_LEADER {
-            let topic = image.topics.topic_by_id(change.topic_id);
-            if let Some(partition) = topic.and_then(|it| it.partitions.get(&change.partition_id)) {
-                self.0.entry(key).or_insert_with(|| named_by(partition));
-            }
-        } else if change.leader != NO_LEADER_CHANGE {
+        if ![NO_LEADER, NO_LEADER_CHANGE, partition.leader].contains(&change.leader) {
             self.0.remove(&key);
+            return;
         }
+        let changes_members = change.isr.is_some() || change.eligible_leader_replicas.is_some();
+        let may_be_down = changes_members && sessions.is_in_doubt(partition.leader);
+        if change.leader == NO_LEADER || may_be_down {
+            self.0.insert(key, self.ranked(key.0, key.1, partition));
+        }
+        // Such a replica starts an empty log while the partition still seems to have a leader.
+        if let Some(replicas) = self.0.get_mut(&key).filter(|_| partition.has_leader()) {
+            replicas.retain(|id| partition.directory(*id) != Some(EMPTY));
+        }
+    }
+
+    /// Forgets the former followers of a leader that is alive, and so commits without them.
+    pub(super) fn confirm_leader(&mut self, image: &MetadataImage, leader: NodeId) {
+        self.0.retain(|(topic, index), _| {
+            let partition = image.partition_by_id(*topic, *index);
+            partition.is_some_and(|it| it.leader != leader)
+        });
     }
 
     /// Forgets the replicas of a broker that `is_lost` selects.
@@ -66,10 +107,24 @@ impl LastReplicas {
     /// The replicas that a partition should wait for, the best first.
     pub(super) fn ranked(&self, topic: TopicId, index: i32, partition: &Partition) -> Vec<NodeId> {
         let known = self.0.get(&(topic, index)).cloned();
-        let mut ranked = known.unwrap_or_else(|| named_by(partition));
-        ranked.retain(|id| partition.replicas.contains(id));
+        let mut ranked = match known {
+            Some(known) if !partition.has_leader() => known,
+            known => [named_by(partition), known.unwrap_or_default()].concat(),
+        };
+        let mut seen = HashSet::new();
+        ranked.retain(|id| partition.replicas.contains(id) && seen.insert(*id));
         ranked
     }
+}
+
+/// Whether the replica of a broker is in none of the directories with which it registers.
+pub(super) fn is_on_lost_disk(
+    partition: &Partition,
+    broker: NodeId,
+    present: &[DirectoryId],
+) -> bool {
+    let directory = partition.directory(broker);
+    directory.is_some_and(|it| !it.is_reserved() && !present.contains(&it))
 }
 
 fn named_by(partition: &Partition) -> Vec<NodeId> {

@@ -192,7 +192,7 @@ impl Machine for Controller {
         }
         self.state
             .last_replicas
-            .before_replay(&self.state.image, record);
+            .before_replay(&self.state.image, &self.state.sessions, record);
         if let Err(contradiction) = self.state.image.replay(record) {
             // Replay can only fail for a record that this controller has just created; all records
             // read from the log were replayed before.
