@@ -124,6 +124,53 @@ fn an_unclean_election_takes_an_empty_replica_last() {
     assert_eq!(cluster.equal_replicas("restored").values(), ["old", "new"]);
 }
 
+#[test]
+fn after_a_crash_of_all_nodes_a_leader_without_its_records_returns_last() {
+    skip_unless_barnabas!();
+    for has_lost_disk in [false, true] {
+        // The followers return within the session of the leader.
+        let mut cluster = Cluster::start_combined(3, &[("broker.session.timeout.ms", "4000")]);
+        cluster.create_topic_on("t", &[&[1, 2, 3]], TWO_IN_SYNC);
+        cluster.write("t", &["kept"]);
+        cluster.wait_until("the commit is in the checkpoint", || {
+            checkpoint_offset(cluster.node(1), "replication-offset-checkpoint", "t") > 0
+        });
+        cluster.ids().into_iter().for_each(|id| cluster.freeze(id));
+        cluster.ids().into_iter().for_each(|id| cluster.kill(id));
+        let dir = cluster.node(1).log_dir();
+        match has_lost_disk {
+            true => fs::remove_dir_all(dir).unwrap(),
+            false => fs::remove_file(dir.join("t-0/00000000000000000000.log")).unwrap(),
+        }
+        cluster.start_nodes(&[2, 3]);
+        cluster.restart(1);
+        assert_eq!(cluster.equal_replicas("t").values(), ["kept"]);
+    }
+}
+
+#[test]
+fn an_empty_directory_stands_in_for_a_log_that_all_replicas_have_lost() {
+    skip_unless_barnabas!();
+    let mut cluster = Cluster::start_three_brokers(&[]);
+    cluster.create_topic_on("t", &[&[1, 2]], TWO_IN_SYNC);
+    cluster.write("t", &["lost"]);
+    for id in [2, 1] {
+        cluster.stop(id);
+        fs::remove_dir_all(cluster.node(id).log_dir().join("t-0")).unwrap();
+    }
+    cluster.start_nodes(&[1, 2]);
+    assert_eq!(leader_at(&cluster, 1, "t"), -1);
+    cluster.stop(1);
+    fs::create_dir(cluster.node(1).log_dir().join("t-0")).unwrap();
+    cluster.restart(1);
+    if leader_at(&cluster, 1, "t") == -1 {
+        assert_eq!(elect_uncleanly(&cluster, "t"), 0);
+    }
+    cluster.wait_until_in_sync("t");
+    cluster.write("t", &["new"]);
+    assert_eq!(cluster.equal_replicas("t").values(), ["new"]);
+}
+
 /// All brokers have the compacted topic `t`, and broker 1 coordinates an open transaction in it.
 fn cluster_with_open_transaction() -> (Cluster, TransactionalProducer) {
     let mut cluster = Cluster::prepare_three_brokers(&[

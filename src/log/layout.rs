@@ -226,6 +226,13 @@ pub(crate) fn has_batches(disk: Disk, dir: &Path) -> Result<bool, Fault> {
     Ok(false)
 }
 
+/// Whether a partition directory contains the file of a segment, even an empty one.
+pub(crate) fn has_segments(disk: Disk, dir: &Path) -> Result<bool, Fault> {
+    let entries = disk.list(dir).with_path(dir)?;
+    let mut names = entries.iter().map(|entry| FileName::parse(&entry.name));
+    Ok(names.any(|it| matches!(it, FileName::Live { kind, .. } if kind == SegmentFile::Log)))
+}
+
 /// Writes the topic id to a partition directory.
 pub(crate) fn write_topic_id(
     disk: Disk,

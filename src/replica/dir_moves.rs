@@ -29,7 +29,7 @@ use crate::log::fault::Fault;
 use crate::log::layout;
 use crate::log::read::LogReader;
 use crate::metadata::image::MetadataImage;
-use crate::metadata::image::brokers::LOST;
+use crate::metadata::image::brokers::{EMPTY, LOST};
 use crate::os::clock;
 use crate::os::tasks::{self, Tasks};
 
@@ -58,6 +58,9 @@ impl Partition {
 
     /// The directory that the metadata should name: the new one once the future log has caught up.
     pub(super) fn dir_to_register(&self) -> DirectoryId {
+        if self.is_eligible_copy() {
+            return EMPTY;
+        }
         if self.withdrawal.lock().is_active() {
             return LOST;
         }

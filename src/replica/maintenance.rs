@@ -21,7 +21,7 @@ impl ReplicaManager {
     /// Writes the checkpoints and closes all logs. Nothing may be appended afterwards.
     pub(crate) fn close_logs(&self, broker_epoch: i64) {
         self.handle_failed_dirs(self.checkpoint_high_watermarks());
-        let failed = self.dirs.close(broker_epoch);
+        let failed = self.dirs.close(self.epoch_of_clean_shutdown(broker_epoch));
         failed.iter().for_each(log_failed_dir);
     }
 

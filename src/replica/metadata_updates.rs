@@ -138,6 +138,9 @@ impl ReplicaManager {
             self.background.report_fault(&partition.name, &fault);
         }
         partition.withdrawal.lock().registration_changed();
+        if !registration.elr.contains(&self.node) {
+            partition.set_eligible_copy(false);
+        }
         partition.set_assigned_dir(assigned_dir(registration, self.node));
         self.confirm_move(&partition);
         self.report_dir_assignment(&partition);
@@ -186,6 +189,10 @@ impl ReplicaManager {
             config: &topic_config.log,
             now_ms: clock::wall_ms(),
         };
+        let is_eligible_copy = assigned_dir == Some(EMPTY)
+            && self.dirs.log(&topic_partition).is_none()
+            && self.has_other_leader(registration)
+            && registration.elr.contains(&self.node);
         let log = match names::is_internal_topic(&topic.name) {
             true => self.dirs.create_lazily(new, target_dir),
             false => self.dirs.create(new, target_dir),
@@ -199,6 +206,7 @@ impl ReplicaManager {
                     log,
                     self.background.clone(),
                 ));
+                partition.set_eligible_copy(is_eligible_copy);
                 self.partitions.write().insert(key, partition.clone());
                 if partition.with_log(|log| log.has_producers()) {
                     partition.schedule_producer_expiry();
@@ -252,7 +260,9 @@ impl ReplicaManager {
             Some(EMPTY) => {
                 let is_restart =
                     !self.is_loaded.load(Ordering::Acquire) && !self.dirs.has_offline();
-                is_here || can_be_fetched || (is_restart && registration.replicas.len() == 1)
+                is_here
+                    || self.has_other_leader(registration)
+                    || (is_restart && registration.replicas.len() == 1)
             }
             // The replica withdrew because its disk was full, possibly before its log had files.
             Some(LOST) => is_here || (registration.has_leader() && !self.dirs.has_offline()),

@@ -115,6 +115,7 @@ pub(crate) struct Partition {
     dir: RwLock<Arc<LogDir>>,
     /// The log directory that the metadata names for this replica.
     assigned_dir: Mutex<Option<DirectoryId>>,
+    is_eligible_copy: AtomicBool,
     /// The current move to another log directory. This lock is taken before the lock of `log`.
     pub(super) current_move: Mutex<Option<Arc<ReplicaMove>>>,
     reader: LogReader,
@@ -161,6 +162,7 @@ impl Partition {
             reader,
             log: log.log,
             dir: RwLock::new(log.dir),
+            is_eligible_copy: AtomicBool::new(false),
             assigned_dir: Mutex::default(),
             current_move: Mutex::default(),
             leadership: Mutex::new(Leadership::new(node, high_watermark)),
@@ -206,6 +208,15 @@ impl Partition {
 
     pub(super) fn set_assigned_dir(&self, dir: Option<DirectoryId>) {
         *self.assigned_dir.lock() = dir;
+    }
+
+    /// Whether the log replaces a lost one, and must not be elected in its place (see `lost_logs`).
+    pub(super) fn is_eligible_copy(&self) -> bool {
+        self.is_eligible_copy.load(Ordering::Acquire)
+    }
+
+    pub(super) fn set_eligible_copy(&self, is_copy: bool) {
+        self.is_eligible_copy.store(is_copy, Ordering::Release);
     }
 
     /// Read access to the log, which does not take the lock of the log.

@@ -37,6 +37,7 @@ impl ReplicaManager {
             .options
             .startup_config()
             .num_recovery_threads_per_data_dir;
+        self.delete_logs_without_segments(image);
         let loaded = self.dirs.load(&LoadOptions {
             config_of: &log_config,
             threads_per_dir: usize::try_from(threads).unwrap_or(1),

@@ -192,6 +192,29 @@ impl LogDir {
         offsets.recovery_point > 0 || offsets.high_watermark > 0
     }
 
+    /// Renames a partition directory to `-delete` if it had committed records, none of them flushed,
+    /// and has no segment files. Files that are merely empty stay: a power loss leaves them so on
+    /// all replicas. Must precede the opening of the log, which creates a segment.
+    pub(crate) fn delete_if_segments_are_removed(
+        &self,
+        partition: &TopicPartition,
+        topic_id: TopicId,
+    ) -> Result<(), Fault> {
+        let offsets = self.previous_offsets(partition);
+        if !(offsets.recovery_point..offsets.high_watermark).contains(&offsets.log_start) {
+            return Ok(());
+        }
+        let (disk, path) = (self.cache.disk(), self.path.join(partition.to_string()));
+        // The opening of the log reports a directory that cannot be read.
+        if layout::has_segments(disk, &path).unwrap_or(true)
+            || matches!(layout::read_topic_id(disk, &path), Ok(Some(id)) if id != topic_id)
+        {
+            return Ok(());
+        }
+        let name = layout::marked_dir_name(partition, random::random_uuid(), "-delete");
+        disk.rename(&path, &self.path.join(name)).with_path(&path)
+    }
+
     /// Whether the recovery points are missing, which a clean shutdown writes for every log.
     pub(crate) fn has_lost_checkpoints(&self) -> bool {
         self.clean_broker_epoch.is_some()
