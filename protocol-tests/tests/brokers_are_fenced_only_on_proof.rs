@@ -2,7 +2,7 @@
 //! and after a crash of all replicas the last leader returns.
 
 use std::fs::{self, OpenOptions};
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 use std::thread;
@@ -15,7 +15,7 @@ use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
 use protocol_tests::link::Link;
 use protocol_tests::process::run;
 use protocol_tests::replicas::PATIENT;
-use protocol_tests::wire::create_topics;
+use protocol_tests::wire::{api_versions, create_topics, frame};
 use protocol_tests::{Broker, BrokerKind};
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -45,6 +45,48 @@ fn proxies_that_restart_fence_no_broker() {
     links.into_iter().for_each(Link::close);
     sleep(Duration::from_secs(1));
     assert_eq!(fencings(&cluster), 0);
+}
+
+#[test]
+fn a_running_broker_does_not_close_a_watching_connection_silently() {
+    const PROCESS_CHECK: i32 = 1000;
+    let options = [("connections.max.idle.ms", "700")];
+    let cluster = Cluster::start(&[BOTH], &options);
+    let check = api_versions().with_unknown_tagged_field(PROCESS_CHECK, vec![0].into());
+    let invalid_frame = [0xff; 4];
+    for (request, then, is_silent) in [
+        (&api_versions(), &[][..], true),
+        (&check, &[], false),
+        (&check, &invalid_frame, false),
+    ] {
+        let mut stream = TcpStream::connect(cluster.node(1).bootstrap()).unwrap();
+        stream.set_read_timeout(Some(LIMIT)).unwrap();
+        stream.write_all(&frame(3, 1, request)).unwrap();
+        let mut size = [0; 4];
+        stream.read_exact(&mut size).unwrap();
+        let mut response = vec![0; u32::from_be_bytes(size).try_into().unwrap()];
+        stream.read_exact(&mut response).unwrap();
+        stream.write_all(then).unwrap();
+        assert_eq!(stream.read(&mut [0]).unwrap() == 0, is_silent);
+    }
+}
+
+#[test]
+fn a_second_process_does_not_evict_a_broker_whose_lock_file_was_removed() {
+    let mut cluster = Cluster::prepare(&[CONTROLLER, BROKER, BROKER], PATIENT);
+    cluster.node_mut(3).set_option("node.id", "2");
+    cluster.start_nodes(&[1, 2]);
+    let dir = cluster.node(2).log_dir();
+    cluster
+        .node_mut(3)
+        .set_option("log.dirs", dir.to_str().unwrap());
+    // The two processes must not write the same files.
+    cluster.freeze(2);
+    fs::remove_file(dir.join(".lock")).unwrap();
+    cluster.launch(&[3]);
+    wait_for_refusal(cluster.node(3));
+    cluster.kill(3);
+    cluster.kill(2);
 }
 
 #[test]

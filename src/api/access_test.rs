@@ -217,6 +217,7 @@ impl TestBroker {
                 election_waits: Default::default(),
                 read_pause: ReadPause::default(),
                 end: Default::default(),
+                watches_exit: Default::default(),
             }),
             _parts: (node, quorum, dir),
         }

@@ -333,6 +333,7 @@ impl LocalDispatcher {
             election_waits: Default::default(),
             read_pause: Default::default(),
             end: Default::default(),
+            watches_exit: Default::default(),
         });
         Self {
             controller,

@@ -44,6 +44,7 @@ pub(super) async fn api_versions(
         .with_finalized_features(finalized_features(&ctx))
         .with_finalized_features_epoch(ctx.metadata.end_offset - 1);
     if let Some(field) = request.unknown_tagged_fields.get(&tags::PROCESS_CHECK) {
+        ctx.session.watches_exit.get_or_init(|| ());
         let own = ProcessCheck {
             incarnation_id: ctx.node.incarnation_id,
             client: ctx.session.peer,

@@ -2,8 +2,8 @@
 
 use super::Uuid;
 
-/// Identifies the lock of one directory in one running kernel, which one process at a time can hold.
-/// A copy of the directory, another machine and a reboot all give another id.
+/// Identifies the lock file of one directory in one running kernel, which one process at a time can
+/// hold. A copy of the directory, a replaced file, another machine and a reboot all give another id.
 ///
 /// A process puts it into the second half of its incarnation id, so the metadata log keeps it
 /// without a record that Apache Kafka could not read.

@@ -114,6 +114,11 @@ pub(super) async fn serve_connection<S: Service>(
     loop {
         if let Err(end) = connection.process_events().await {
             log_end(&connection.session, &end);
+            match end {
+                // The node serves nobody again, so it may be fenced at once.
+                EndReason::ServerStopped => connection.guard.set_watches_exit(false),
+                _ => connection.guard.deny_exit(),
+            }
             if connection.owes_responses() {
                 Box::pin(connection.send_queued_responses(end)).await;
             }
@@ -280,6 +285,9 @@ impl<S: Service> Connection<S> {
 
     /// Queues the reply of the last request. The response may still be pending.
     fn queue_reply(&mut self, reply: EncodedReply) {
+        if self.session.watches_exit.get().is_some() {
+            self.guard.set_watches_exit(true);
+        }
         match reply {
             EncodedReply::NoResponse => return,
             EncodedReply::Now(ref chunks) => self.unsent_bytes += bytes_in_memory(chunks),

@@ -105,6 +105,7 @@ pub(in crate::net) async fn register_connection(
         election_waits: Default::default(),
         read_pause: ReadPause::default(),
         end: Default::default(),
+        watches_exit: Default::default(),
     };
     (guard, Arc::new(session))
 }

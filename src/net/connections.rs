@@ -26,6 +26,9 @@ const CREATION_DELAY_MAX: Duration = Duration::from_secs(1);
 /// The shortest and the longest pause between two searches for idle connections.
 const IDLE_CHECK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 const IDLE_CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
+/// What precedes the end of a connection that watches for the exit of this process, if the process
+/// goes on. It bypasses TLS, where it is the header of an invalid record.
+const SIGN_OF_LIFE: [u8; 5] = [0; 5];
 
 /// All open connections of a group of listeners.
 #[derive(Debug)]
@@ -57,6 +60,8 @@ pub(super) struct OpenConnection {
     peer: SocketAddr,
     last_active_ms: AtomicU64,
     is_closing: AtomicBool,
+    /// Whether the client takes a silent end of the connection for the exit of this process.
+    watches_exit: AtomicBool,
 }
 
 /// The entry of a connection in [`Connections`]; dropping the guard removes it.
@@ -130,6 +135,7 @@ impl Connections {
             peer,
             last_active_ms: AtomicU64::new(self.elapsed_ms()),
             is_closing: AtomicBool::new(false),
+            watches_exit: AtomicBool::new(false),
         });
         let mut state = self.state.lock();
         let ip = connection.ip();
@@ -265,7 +271,8 @@ impl OpenConnection {
     /// Shuts down the reading half of the socket. A second call also shuts down the writing half,
     /// since the connection is then stuck in a write.
     fn request_close(&self) {
-        let again = self.is_closing.swap(true, Ordering::Relaxed);
+        let again = self.is_closing.swap(true, Ordering::SeqCst);
+        self.deny_exit();
         let half = match again {
             true => Shutdown::Both,
             false => Shutdown::Read,
@@ -273,11 +280,32 @@ impl OpenConnection {
         // Shutting down fails if the socket is closed already, which does not matter.
         let _ = self.stream.shut_down(half);
     }
+
+    fn deny_exit(&self) {
+        if self.watches_exit.load(Ordering::SeqCst) {
+            // Such a connection is idle, so only a broken one does not take the bytes.
+            let _ = self.stream.send_now(&SIGN_OF_LIFE);
+        }
+    }
 }
 
 impl ConnectionGuard {
     pub(super) fn stream(&self) -> &TcpStream {
         &self.connection.stream
+    }
+
+    /// Sets whether a sign of life must precede the end of the connection.
+    pub(super) fn set_watches_exit(&self, watches: bool) {
+        let connection = &self.connection;
+        connection.watches_exit.store(watches, Ordering::SeqCst);
+        if connection.is_closing.load(Ordering::SeqCst) {
+            connection.deny_exit();
+        }
+    }
+
+    /// Tells a client that watches for the exit of this process that only the connection ends.
+    pub(super) fn deny_exit(&self) {
+        self.connection.deny_exit();
     }
 
     /// Restarts the idle period, after bytes were read or written.
@@ -289,6 +317,8 @@ impl ConnectionGuard {
 
 impl Drop for ConnectionGuard {
     fn drop(&mut self) {
+        // The task of the connection may have panicked.
+        self.deny_exit();
         self.connections.remove_connection(self.id);
     }
 }

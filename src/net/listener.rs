@@ -199,6 +199,7 @@ impl<S: Service> Acceptor<S> {
             election_waits: Default::default(),
             read_pause: ReadPause::default(),
             end: Default::default(),
+            watches_exit: Default::default(),
         });
         let run = connection::serve_connection(guard, session, self.context.clone());
         self.context.tasks.spawn_on_worker(slot, "connection", run);

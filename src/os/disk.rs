@@ -309,17 +309,19 @@ impl Disk {
             .map_err(|(_, errno)| errno.into())
     }
 
-    /// The id of the lock of a directory; `None` if the system does not identify its boot.
-    pub(crate) fn lock_id(self, dir: &Path) -> Option<LockId> {
+    /// The id of the lock on a file; `None` if the system does not identify its boot. A file that
+    /// replaces a locked one has another id, since the holder keeps the inode of the first in use.
+    pub(crate) fn lock_id(self, path: &Path) -> Option<LockId> {
         let hash = |text: String| LockId(XxHash3_64::oneshot(text.as_bytes()).cast_signed());
         // The numbers of inodes differ between two runs of a simulation.
         #[cfg(test)]
         if let Some(boot) = sim::host::boot_id() {
-            return Some(hash(format!("{boot} {}", dir.file_name()?.display())));
+            let dir = path.parent()?.file_name()?;
+            return Some(hash(format!("{boot} {}", dir.display())));
         }
         let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok();
         let boot = boot.filter(|id| !id.trim().is_empty())?;
-        let meta = fs::metadata(dir).ok()?;
+        let meta = fs::metadata(path).ok()?;
         Some(hash(format!("{boot} {} {}", meta.dev(), meta.ino())))
     }
 

@@ -85,6 +85,15 @@ impl TcpStream {
         }
     }
 
+    /// Sends as many bytes as the socket takes without waiting, and returns their number.
+    pub(crate) fn send_now(&self, bytes: &[u8]) -> io::Result<usize> {
+        match self {
+            Self::Real(stream) => SockRef::from(stream).send(bytes),
+            #[cfg(test)]
+            Self::Simulated(stream) => stream.try_send(&[IoSlice::new(bytes)]),
+        }
+    }
+
     /// Closes one or both halves of the connection, as shutdown(2) does.
     pub(crate) fn shut_down(&self, half: Shutdown) -> io::Result<()> {
         match self {

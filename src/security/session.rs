@@ -35,6 +35,8 @@ pub(crate) struct Session {
     /// How long the connection reads nothing, because its client exceeded a quota.
     pub(crate) read_pause: ReadPause,
     pub(crate) end: SessionEnd,
+    /// Set once the client is known to take the end of the connection for that of this process.
+    pub(crate) watches_exit: OnceLock<()>,
 }
 
 /// Reports the end of a session. It allocates nothing until it is watched.

@@ -4,9 +4,9 @@
 //! process that ends may be that of the active controller. The proof has three parts:
 //!
 //! 1. The connection leads straight to the registered process: no proxy can have closed it.
-//! 2. The other end closes it in order. The kernel does that for a process that ends, whereas a
-//!    firewall resets or drops connections.
-//! 3. The same address then refuses a connection, so the broker did not just close an idle one.
+//! 2. The other end closes it in order and silently. The kernel does that for a process that ends.
+//!    A firewall resets or drops connections, and a broker that goes on sends a few bytes first.
+//! 3. The same address then refuses a connection.
 //!
 //! Anything less proves nothing, and the session timeout applies.
 

@@ -19,6 +19,7 @@ use crate::config::BrokerConfig;
 use crate::config::options::Options;
 use crate::log::dirs::LogDirs;
 use crate::log::dirs::log_dir::LockedDir;
+use crate::log::layout::LOCK;
 use crate::os::disk::Disk;
 use crate::os::random;
 use crate::os::tasks::{Tasks, WorkerPool};
@@ -63,7 +64,7 @@ impl Node {
             settings::quorum_settings(&options, &opened, &plan).with_endpoints(&endpoints);
         let connector = settings.connector.clone();
         let quorum = Quorum::start(settings, Disk, &tasks, None).await?;
-        let lock_id = Disk.lock_id(&plan.metadata_dir);
+        let lock_id = Disk.lock_id(&plan.metadata_dir.join(LOCK));
         let random_id = random::random_uuid();
         let parts = NodeParts {
             id,
