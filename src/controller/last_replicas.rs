@@ -39,17 +39,14 @@ impl LastReplicas {
         sessions: &BrokerSessions,
         record: &Record,
     ) {
-        match record {
-            Record::RemoveTopic(removed) => {
-                self.0.retain(|(topic, _), _| *topic != removed.topic_id);
-            }
-            Record::PartitionChange(change) => self.before_change(image, sessions, change),
+        if let Record::RemoveTopic(removed) = record {
+            self.0.retain(|(topic, _), _| *topic != removed.topic_id);
+        } else if let Record::PartitionChange(change) = record {
+            self.before_change(image, sessions, change);
+        } else if let Record::RegisterBroker(broker) = record {
             // The changes that precede a registration still name the broker.
-            Record::RegisterBroker(broker) => {
-                let id = broker.broker_id;
-                self.remove_lost(image, id, |it| is_on_lost_disk(it, id, &broker.log_dirs));
-            }
-            _ => {}
+            let id = broker.broker_id;
+            self.remove_lost(image, id, |it| is_on_lost_disk(it, id, &broker.log_dirs));
         }
     }
 

@@ -117,7 +117,9 @@ pub(super) async fn serve_connection<S: Service>(
             match end {
                 // The node serves nobody again, so it may be fenced at once.
                 EndReason::ServerStopped => connection.guard.set_watches_exit(false),
-                _ => connection.guard.deny_exit(),
+                EndReason::Disconnected(_) | EndReason::ClosedByServer(_) => {
+                    connection.guard.deny_exit()
+                }
             }
             if connection.owes_responses() {
                 Box::pin(connection.send_queued_responses(end)).await;
