@@ -488,7 +488,9 @@ impl Socket {
         self.room -= bytes.len();
         while !bytes.is_empty() {
             let packet = Packet::Data(bytes.split_to(bytes.len().min(PACKET_BYTES_MAX)));
-            outgoing.send((clock::now(), packet)).unwrap();
+            // At the end of a run, the delivering task may be dropped before that of a connection.
+            let sent = outgoing.send((clock::now(), packet));
+            sent.map_err(|_| io::ErrorKind::BrokenPipe)?;
         }
         Ok(())
     }
