@@ -376,11 +376,15 @@ fn a_node_that_is_alone_warns_of_internal_topics_with_one_replica() {
 #[test]
 fn options_that_are_set_at_run_time_may_use_config_providers() {
     skip_unless_barnabas!();
-    let mut broker = Broker::start();
+    let mut broker = Broker::prepare(&[
+        ("config.providers", "own"),
+        ("config.providers.own.class", FILE_PROVIDER),
+    ]);
+    broker.restart();
     let secrets = broker.directory().join("secrets");
     fs::write(&secrets, "bytes=200\nword=swordfish\n").unwrap();
-    let alter = |name: &str, key: &str| {
-        let placeholder = format!("${{f:{}:{key}}}", utf8(&secrets));
+    let alter = |provider: &str, name: &str, key: &str| {
+        let placeholder = format!("${{{provider}:{}:{key}}}", utf8(&secrets));
         let options = [
             ("config.providers", "f"),
             ("config.providers.f.class", FILE_PROVIDER),
@@ -403,26 +407,118 @@ fn options_that_are_set_at_run_time_may_use_config_providers() {
         assert!(!format!("{result:?}").contains("swordfish"), "{result:?}");
         result.error_code
     };
-    assert_eq!(alter("message.max.bytes", "bytes"), 0);
-    assert_eq!(alter("message.max.bytes", "word"), 42);
-    assert_eq!(alter("ssl.provider", "word"), 42);
-    assert_eq!(
-        alter("listener.name.plaintext.ssl.key.password", "none"),
-        42
-    );
-    assert_eq!(alter("listener.name.plaintext.ssl.key.password", "word"), 0);
-    for topic in ["before-a-restart", "after-it"] {
-        let mut client = Connection::open(&broker);
-        client.create_topic_with_leaders(topic, 1);
+    let password = "listener.name.plaintext.ssl.key.password";
+    for provider in ["f", "own"] {
+        assert_eq!(alter(provider, "message.max.bytes", "bytes"), 42);
         assert_eq!(
-            client.try_produce(topic, &[0; 300]),
-            10,
-            "MESSAGE_TOO_LARGE"
+            alter(provider, "leader.replication.throttled.rate", "word"),
+            42
         );
-        assert_eq!(client.try_produce(topic, &[0; 30]), 0);
-        broker.stop();
-        broker.restart();
+        assert_eq!(alter(provider, "ssl.provider", "word"), 42);
+        assert_eq!(alter(provider, password, "none"), 42);
+        assert_eq!(alter(provider, password, "word"), 0);
     }
+    broker.stop();
+    broker.restart();
+    let output = broker.output();
+    assert!(!output.contains("swordfish") && !output.contains("ignoring an option"));
+}
+
+#[test]
+fn client_authentication_for_no_listener_leaves_no_port_open() {
+    skip_unless_barnabas!();
+    for option in [
+        "listener.name.externl.ssl.client.auth",
+        "listener.name.EXTERNAL.ssl.client.auth",
+        "listener.name.ssl.ssl.client.auth",
+        "listeners.name.external.ssl.client.auth",
+    ] {
+        let mut broker = Broker::prepare(&[]);
+        let file = format!(
+            "log.dirs={}\nlisteners=EXTERNAL://{}\ninter.broker.listener.name=EXTERNAL\n\
+             {option}=required\nlistener.security.protocol.map=EXTERNAL:",
+            utf8(&broker.log_dir()),
+            broker.bootstrap()
+        );
+        broker.set_properties(&format!("{file}SSL\n"));
+        expect_refusal(&mut broker, &format!("{option} names no listener"));
+        broker.set_properties(&format!("{file}PLAINTEXT\n"));
+        broker.restart();
+        assert!(broker.output().contains(&format!("{option} has no effect")));
+    }
+}
+
+#[test]
+fn tls_listeners_of_bitnami_require_certificates_by_default() {
+    skip_unless_barnabas!();
+    for (setting, is_implied) in [
+        ("", true),
+        ("KAFKA_TLS_CLIENT_AUTH=none", false),
+        ("KAFKA_TLS_SSL_CLIENT_AUTH=none", false),
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        // The stray option is refused exactly if the listener asks for no certificate.
+        let variables = format!(
+            "KAFKA_CFG_LISTENERS=SSL://127.0.0.1:{} KAFKA_CFG_INTER_BROKER_LISTENER_NAME=SSL \
+             KAFKA_TLS_OTHER_CLIENT_AUTH=required {setting}",
+            free_port()
+        );
+        let node = start_without_file(directory.path(), &variables);
+        let line = node.wait_for_line(0, |line| line.contains("names no listener"), LIMIT);
+        assert_eq!(line.contains("has no effect"), is_implied, "{line}");
+    }
+}
+
+#[test]
+fn only_a_single_node_of_bitnami_needs_no_voters() {
+    skip_unless_barnabas!();
+    let directory = tempfile::tempdir().unwrap();
+    let controller = format!("127.0.0.1:{}", free_port());
+    let single = format!(
+        "KAFKA_CFG_NODE_ID=0 KAFKA_CFG_PROCESS_ROLES=controller,broker \
+         KAFKA_CFG_LISTENERS=PLAINTEXT://127.0.0.1:{},CONTROLLER://{controller} \
+         KAFKA_CFG_CONTROLLER_LISTENER_NAMES=CONTROLLER",
+        free_port()
+    );
+    let three = format!(
+        "KAFKA_INITIAL_CONTROLLERS=0@{controller}:a,1@127.0.0.1:1:b,2@127.0.0.1:2:c \
+         KAFKA_CFG_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS={controller}"
+    );
+    for (sign, words) in [
+        (three.as_str(), "KAFKA_INITIAL_CONTROLLERS names 3 voters"),
+        ("KAFKA_CFG_DEFAULT_REPLICATION_FACTOR=3", "Neither is set"),
+        (
+            "KAFKA_CFG_CONTROLLER_QUORUM_VOTER=0@127.0.0.1:1",
+            "resembles",
+        ),
+    ] {
+        let node = start_without_file(directory.path(), &format!("{single} {sign}"));
+        assert_exits_with(&node, words);
+    }
+    for _ in 0..2 {
+        run_until_started(directory.path(), &single);
+    }
+}
+
+#[test]
+fn data_from_before_bitnami_variables_were_read_is_kept() {
+    skip_unless_barnabas!();
+    for before in ["", "KAFKA_LOG_DIRS=old"] {
+        let directory = tempfile::tempdir().unwrap();
+        let directory = directory.path();
+        run_until_started(directory, before);
+        let output = run_until_started(directory, &format!("{before} KAFKA_CFG_LOG_DIRS=new"));
+        assert!(output.contains("KAFKA_CFG_LOG_DIRS is ignored"), "{output}");
+        assert!(!directory.join("new").exists());
+        let node = start_without_file(directory, &format!("{before} KAFKA_CFG_NODE_ID=0"));
+        assert_exits_with(&node, "To keep the data, set KAFKA_CFG_NODE_ID=1");
+    }
+    let directory = tempfile::tempdir().unwrap();
+    run_until_started(
+        directory.path(),
+        "KAFKA_LOG_DIRS=old KAFKA_CFG_LOG_DIRS=new",
+    );
+    assert!(directory.path().join("new/meta.properties").exists());
 }
 
 #[test]
@@ -580,6 +676,13 @@ fn start_without_file(directory: &Path, variables: &str) -> RunningProgram {
         )
         .envs(variables.map(|pair| pair.split_once('=').unwrap()));
     RunningProgram::start("barnabas", &mut command)
+}
+
+/// Starts a node without a file, ends it once it has started, and returns its log.
+fn run_until_started(directory: &Path, variables: &str) -> String {
+    let node = start_without_file(directory, variables);
+    node.wait_for_line(0, |line| line.contains(STARTED), LIMIT);
+    node.lines().join("\n")
 }
 
 fn find_coordinator(cluster: &Cluster) {

@@ -247,20 +247,38 @@ async fn check_with_files(ctx: &NodeContext, change: Option<BrokerChange>) -> Ou
     let options = ctx.node.options.current();
     let mut layers = options.layers.clone();
     *changed_layer(&mut layers, target) = values;
+    let mut has_provided_values = false;
     if layers.uses_providers() {
-        let checked = tasks::spawn_blocking(move || {
+        let written = layers.clone();
+        let resolved = tasks::spawn_blocking(move || {
             let failures = config_providers::resolve_dynamic_options(&mut layers);
-            if let Some((_, error)) = failures.into_iter().next() {
-                return Err(error.into_invalid_request());
-            }
-            let values = changed_layer(&mut layers, target);
-            alter::check_broker(target, values, &options.layers, &options.config)
+            (layers, failures)
         });
-        let checked = checked.await;
-        let checked = checked.map_err(|_| Refusal::from(ErrorCode::UnknownServerError))?;
-        config = checked.map_err(config_refusal)?;
+        let resolved = resolved.await;
+        let (mut layers, failures) =
+            resolved.map_err(|_| Refusal::from(ErrorCode::UnknownServerError))?;
+        if let Some((_, error)) = failures.into_iter().next() {
+            return Err(config_refusal(error.into_invalid_request()));
+        }
+        has_provided_values = layers != written;
+        let values = changed_layer(&mut layers, target);
+        config = match alter::check_broker(target, values, &options.layers, &options.config) {
+            Err(_) if has_provided_values => return Err(refusal_of_provided_values()),
+            checked => checked.map_err(config_refusal)?,
+        };
     }
-    check_tls(ctx, Some(config).filter(|_| target == BrokerTarget::Node)).await
+    match check_tls(ctx, Some(config).filter(|_| target == BrokerTarget::Node)).await {
+        Err(_) if has_provided_values => Err(refusal_of_provided_values()),
+        checked => checked,
+    }
+}
+
+/// Replaces an error that could quote what a config provider has read.
+fn refusal_of_provided_values() -> Refusal {
+    config_refusal(ConfigError::invalid_request(
+        "The options are not valid with the values from their config providers: check the \
+         passwords, keys and stores. The cause is not shown, because it could contain these values.",
+    ))
 }
 
 fn changed_layer(layers: &mut ConfigLayers, target: BrokerTarget) -> &mut OptionValues {

@@ -10,12 +10,16 @@ use tracing::{info, warn};
 use super::StartArgs;
 use crate::config::origin::{self, DirectoryState, Origin, Setting};
 use crate::config::properties::{self, DEFAULT_DATA_DIR};
+use crate::config::value::parse_list;
 use crate::config::{BrokerConfig, ConfigError, OptionValues, broker, encoding, foreign};
 use crate::os::disk::Disk;
 use crate::security::config_providers::Providers;
 
 /// The file that every formatted data directory contains.
 const META_PROPERTIES: &str = "meta.properties";
+
+/// The default of `log.dir`, which applies to a node with a file.
+const KAFKA_DATA_DIR: &str = "/tmp/kafka-logs";
 
 /// Environment variables for Kafka's Java virtual machine, each with the alternative to print.
 /// Variables that only set the memory of the machine are not listed.
@@ -43,6 +47,7 @@ pub(super) fn load_config(start: &StartArgs) -> Result<BrokerConfig, String> {
     for message in origin::choose_directories(&mut settings, &directory_presence) {
         warn!("{message}");
     }
+    keep_replaced_directories(&mut settings, start.config.is_some());
     let pair = |one: &Setting| (one.name.clone(), one.value.clone());
     let mut pairs: Vec<(String, String)> = settings.iter().map(pair).collect();
     let implied = broker::implied_options(&pairs);
@@ -52,6 +57,16 @@ pub(super) fn load_config(start: &StartArgs) -> Result<BrokerConfig, String> {
     }
     let explain = |error| origin::explain_error(&error, &settings);
     let (mut config, warnings) = BrokerConfig::from_properties(&pairs).map_err(explain)?;
+    config.bitnami_variables = foreign::bitnami_variables(&settings);
+    if config.relies_on_client_auth_of_bitnami() {
+        warn!(
+            "TLS listeners require client certificates, as in Bitnami's image: set \
+             KAFKA_TLS_CLIENT_AUTH to required, requested or none"
+        );
+        pairs.push(("ssl.client.auth".to_owned(), "required".to_owned()));
+        (config, _) = BrokerConfig::from_properties(&pairs).map_err(explain)?;
+        config.bitnami_variables = foreign::bitnami_variables(&settings);
+    }
     config.check_foreign_options().map_err(explain)?;
     config.implied = implied;
     config.cluster_id_variable = std::env::var("CLUSTER_ID").ok();
@@ -66,6 +81,39 @@ pub(super) fn load_config(start: &StartArgs) -> Result<BrokerConfig, String> {
         );
     }
     Ok(config)
+}
+
+/// Earlier releases ignored Bitnami's variables. The directories that these replace stay in use if
+/// only they have data.
+fn keep_replaced_directories(settings: &mut Vec<Setting>, has_file: bool) {
+    let is_replacement = |it: &Setting| {
+        let is_directory = ["log.dirs", "log.dir", "metadata.log.dir"].contains(&it.name.as_str());
+        is_directory && foreign::bitnami_variable(it).is_some()
+    };
+    let Some(replacement) = settings.iter().find(|it| is_replacement(it)) else {
+        return;
+    };
+    let default = if has_file {
+        KAFKA_DATA_DIR
+    } else {
+        DEFAULT_DATA_DIR
+    };
+    let formatted_directory = |with_replacements: bool| {
+        let last = |name: &str| {
+            let mut all = settings.iter().rev();
+            let found =
+                all.find(|it| it.name == name && (with_replacements || !is_replacement(it)));
+            found.map(|it| it.value.as_str())
+        };
+        let list = last("log.dirs").or(last("log.dir")).unwrap_or(default);
+        let mut directories = parse_list(list).into_iter();
+        directories.find(|dir| directory_presence(dir) == DirectoryState::Formatted)
+    };
+    if let (None, Some(kept)) = (formatted_directory(true), formatted_directory(false)) {
+        let (variable, dir) = (&replacement.origin, &replacement.value);
+        warn!("{variable} is ignored: {dir} is empty and {kept} has data; move the data to use it");
+        settings.retain(|it| !is_replacement(it));
+    }
 }
 
 /// Earlier releases ignored `log.dir` on a node without a file. Data that such a node has stored in

@@ -12,6 +12,12 @@ use crate::os::disk::Disk;
 
 const SERVER_PROPERTIES: &str = "server.properties";
 
+const BITNAMI_DIRECTORIES: [&str; 3] = [
+    "KAFKA_CFG_LOG_DIRS",
+    "KAFKA_CFG_LOG_DIR",
+    "KAFKA_CFG_METADATA_LOG_DIR",
+];
+
 #[derive(Debug, Args)]
 pub(super) struct SetupArgs {
     /// The directory of the server.properties that applies if nothing else is configured.
@@ -30,6 +36,8 @@ pub(super) fn write_configuration(args: &SetupArgs) -> Result<(), String> {
     let mounted = read_if_present(&args.mounted_configs_dir)?;
     let options: Vec<(String, String)> = super::settings::variables()
         .into_iter()
+        // The node reads these itself, and must still see the directories that they replace.
+        .filter(|(name, _)| !BITNAMI_DIRECTORIES.contains(&name.as_str()))
         .filter_map(|(name, value)| Some((properties::option_of_variable(&name)?, value)))
         .collect();
     // A set of variables without the roles of the node adds to the default configuration. Kafka's

@@ -43,5 +43,7 @@ node_keys! {
         implied: Vec<&'static str>,
         /// The value of the variable `CLUSTER_ID` at the start.
         cluster_id_variable: Option<String>,
+        /// The options that `KAFKA_CFG_*` variables have set at the start, each with its variable.
+        bitnami_variables: super::OptionValues,
     };
 }

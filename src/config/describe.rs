@@ -263,7 +263,7 @@ fn broker_entry(name: &str, value: Option<String>, layers: &ConfigLayers) -> Con
 }
 
 /// Finds the definition of a broker option, with or without a listener prefix.
-pub(super) fn find_definition(name: &str) -> Option<&'static ConfigKey> {
+pub(crate) fn find_definition(name: &str) -> Option<&'static ConfigKey> {
     broker::find_option(name).or_else(|| key::find(DYNAMIC_ONLY_KEYS, name))
 }
 

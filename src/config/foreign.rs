@@ -1,8 +1,11 @@
 //! The options of other set-ups: of brokers with ZooKeeper, and the variables of Bitnami's image.
 //! Each is translated, named with its consequence, or refused.
 
+use super::OptionValues;
 use super::broker_keys::BrokerConfig;
 use super::error::ConfigError;
+use super::origin::{Origin, Setting};
+use super::value::parse_list;
 
 /// The prefix with which Bitnami's image sets any option.
 pub(super) const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
@@ -18,6 +21,26 @@ pub(super) fn option_of_bitnami_variable(name: &str) -> Option<String> {
             Some(format!("listener.name.{listener}.ssl.client.auth"))
         }
     }
+}
+
+/// The `KAFKA_CFG_*` variable that a setting comes from.
+pub(crate) fn bitnami_variable(setting: &Setting) -> Option<&String> {
+    match &setting.origin {
+        Origin::Variable(name) => Some(name).filter(|name| name.starts_with(BITNAMI_PREFIX)),
+        Origin::Line(..) | Origin::CommandLine => None,
+    }
+}
+
+/// The options whose effective value comes from a `KAFKA_CFG_*` variable, each with its variable.
+pub(crate) fn bitnami_variables(settings: &[Setting]) -> OptionValues {
+    let mut found = OptionValues::new();
+    for setting in settings {
+        match bitnami_variable(setting) {
+            Some(variable) => found.insert(setting.name.clone(), variable.clone()),
+            None => found.remove(&setting.name),
+        };
+    }
+    found
 }
 
 /// The consequence of ignoring an option of another set-up; `None` for all other options.
@@ -86,6 +109,38 @@ impl BrokerConfig {
     /// The option by which the file of a broker with ZooKeeper shows that there are more brokers.
     pub(crate) fn sign_of_zookeeper_cluster(&self) -> Option<&'static str> {
         self.given.get("zookeeper.connect")?;
+        self.option_for_several_brokers()
+    }
+
+    /// The number of voters in Bitnami's `KAFKA_INITIAL_CONTROLLERS`.
+    pub(crate) fn initial_controller_count(&self) -> usize {
+        let list = self.given.get("initial.controllers");
+        let entries = parse_list(list.map_or("", String::as_str));
+        entries.iter().filter(|entry| !entry.is_empty()).count()
+    }
+
+    /// Whether Bitnami's variables describe a single node. That image needs no option for its quorum,
+    /// because its bootstrap server is the node itself by default.
+    pub(crate) fn is_single_node_of_bitnami(&self) -> bool {
+        self.bitnami_variables.contains_key("process.roles")
+            && self.roles.broker
+            && self.initial_controller_count() == 0
+            && self.option_for_several_brokers().is_none()
+    }
+
+    /// Whether a TLS listener would require certificates in Bitnami's image only because that is the
+    /// default of `KAFKA_TLS_CLIENT_AUTH`.
+    pub(crate) fn relies_on_client_auth_of_bitnami(&self) -> bool {
+        let is_unset = |listener: &str| {
+            let option = format!("listener.name.{}.ssl.client.auth", listener.to_lowercase());
+            !self.given.contains_key(&option)
+        };
+        self.bitnami_variables.contains_key("listeners")
+            && !self.given.contains_key("ssl.client.auth")
+            && self.tls_listeners_without_client_auth().any(is_unset)
+    }
+
+    fn option_for_several_brokers(&self) -> Option<&'static str> {
         let counts = [
             "default.replication.factor",
             "min.insync.replicas",

@@ -47,9 +47,9 @@ Kafka's providers for them. Another provider class, or a file that cannot be rea
 A placeholder without a value stays, with a warning. No directory is formatted while its path or
 `cluster.id` contains `${...}` or `$NAME`, or begins with `~`.
 
-Options that `kafka-configs` sets may have placeholders too, and may declare their providers. Such a
-provider fills only passwords, numbers and choices, because clients could read any other text back.
-The `allowed.paths` and `allowlist.pattern` of the node's file also limit it.
+Options that `kafka-configs` sets may have placeholders too, and may declare their providers. There,
+providers fill only passwords, keys and unknown options, because clients could read any other value back.
+The `allowed.paths` and `allowlist.pattern` of the node's file also limit the providers of clients.
 
 ## Unknown options
 
@@ -62,6 +62,10 @@ one of these options in a letter or two prevents the start, unless that option i
 | in a cluster, and before a directory is formatted | `log.dirs`, `log.dir`, `metadata.log.dir`, `auto.format.enable` |
 | if a node would otherwise be alone, unless it has run alone before | `controller.quorum.voters`, `controller.quorum.bootstrap.servers`, `process.roles` |
 | in a cluster | replication factors, minimum ISRs, retention times, `log.cleanup.policy` |
+
+An `ssl.client.auth` other than `none` with a prefix that belongs to no listener of the node prevents the
+start if one of its TLS listeners asks for no certificate. Otherwise it causes a warning. The prefix is
+`listener.name.NAME.`, with the name in lower case.
 ";
 
 /// Returns the reference, with a table for each section of broker options and each other kind.

@@ -36,6 +36,22 @@ impl BrokerConfig {
             })
         })
     }
+
+    /// The options that ask for client certificates under a prefix that no listener has.
+    pub(crate) fn stray_client_auth_options(&self) -> Vec<&str> {
+        let endpoints = &self.endpoints;
+        let listeners = endpoints.listeners.iter().map(|it| &it.listener);
+        let prefixes: Vec<String> = listeners
+            .chain(&endpoints.controller_names)
+            .map(|name| format!("listener.name.{}", name.to_lowercase()))
+            .collect();
+        let stray = self.given.iter().filter(|(name, value)| {
+            let prefix = name.strip_suffix(".ssl.client.auth");
+            let asks = !["", "none"].contains(&value.trim().to_lowercase().as_str());
+            asks && prefix.is_some_and(|prefix| !prefixes.iter().any(|it| it == prefix))
+        });
+        stray.map(|(name, _)| name.as_str()).collect()
+    }
 }
 
 /// The option whose name differs from `name` only in case, separators and at most two letters.

@@ -72,6 +72,20 @@ impl StoreSource {
     }
 }
 
+impl BrokerConfig {
+    /// The listeners of this node that use TLS and ask no client for a certificate.
+    pub(crate) fn tls_listeners_without_client_auth(&self) -> impl Iterator<Item = &str> {
+        let endpoints = &self.endpoints;
+        let all = endpoints.listeners.iter().chain(&endpoints.controllers);
+        all.map(|it| it.listener.as_str()).filter(|name| {
+            let protocol = self.endpoints.protocol(name);
+            protocol.is_some_and(SecurityProtocol::uses_tls)
+                && TlsOptions::of_listener(self, name)
+                    .is_ok_and(|options| options.client_auth == ClientAuth::None)
+        })
+    }
+}
+
 impl TlsOptions {
     /// The options of a listener: `listener.name.<listener>.ssl.*`, then `ssl.*`.
     pub(crate) fn of_listener(config: &BrokerConfig, listener: &str) -> Result<Self, ConfigError> {

@@ -2,8 +2,8 @@
 //! environment variables (KIP-297, KIP-421, KIP-887). The functions here may wait for a disk.
 //!
 //! Options that are set at run time come from clients, who must not be able to read the files of a
-//! node through them. So errors never contain a provided value, the providers of the node's file
-//! cannot be redefined, and other providers may not fill an option that shows arbitrary text.
+//! node through them. So providers fill only those of them that no response shows, and the providers
+//! of the node's file cannot be redefined.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,9 +11,8 @@ use std::path::Path;
 
 use regex_lite::Regex;
 
-use crate::config::broker::{self, RawOptions};
-use crate::config::describe::ConfigLayers;
-use crate::config::key::{ConfigKey, ConfigType, Validator};
+use crate::config::broker::RawOptions;
+use crate::config::describe::{self, ConfigLayers};
 use crate::config::value::parse_list;
 use crate::config::{ConfigError, OptionValues, encoding, properties};
 use crate::os::disk::Disk;
@@ -155,9 +154,12 @@ pub(crate) fn resolve_dynamic_options(layers: &mut ConfigLayers) -> Vec<(String,
         }
         !of_file.0.contains_key(name)
     });
+    // One pass for all: a second one would take a provided value as a path, which errors contain.
+    let mut providers = of_file;
+    providers.0.extend(of_clients.0);
     for RawOptions(layer) in [&mut layers.cluster, &mut layers.node] {
         layer.retain(|name, value| {
-            resolve_dynamic_option(name, value, &of_file, &of_clients)
+            resolve_dynamic_option(name, value, &providers)
                 .map(|resolved| *value = resolved)
                 .map_err(|error| failures.push((name.clone(), error)))
                 .is_ok()
@@ -169,40 +171,26 @@ pub(crate) fn resolve_dynamic_options(layers: &mut ConfigLayers) -> Vec<(String,
 fn resolve_dynamic_option(
     name: &str,
     value: &str,
-    of_file: &Providers,
-    of_clients: &Providers,
+    providers: &Providers,
 ) -> Result<String, ConfigError> {
     let refusal = |why: &str| Err(ConfigError::invalid_value(name, value, why));
-    let by_file = of_file.resolve(name, value)?;
-    let resolved = of_clients.resolve(name, &by_file)?;
-    let is_declared = |it: &str| of_file.0.contains_key(it) || of_clients.0.contains_key(it);
-    if properties::placeholder_providers(&resolved)
-        .iter()
-        .any(|provider| is_declared(provider))
-    {
+    let has_placeholder = |text: &str| {
+        let named = properties::placeholder_providers(text);
+        providers
+            .0
+            .keys()
+            .any(|it| named.iter().any(|name| name == it))
+    };
+    // Responses contain no values of passwords and of unknown options.
+    let is_shown = describe::find_definition(name).is_some_and(|key| !key.is_sensitive());
+    if is_shown && has_placeholder(value) {
+        return refusal("clients can read this option, so no config provider fills it at run time");
+    }
+    let resolved = providers.resolve(name, value)?;
+    if has_placeholder(&resolved) {
         return refusal("the config provider has no value for the placeholder");
     }
-    // Responses contain no values of unknown options.
-    let Some(key) = broker::find_option(name).filter(|_| resolved != value) else {
-        return Ok(resolved);
-    };
-    if key.parse(&resolved).is_err() {
-        return refusal("the value from the config provider is not valid for this option");
-    }
-    if resolved != by_file && shows_arbitrary_text(key, &resolved) {
-        return refusal(
-            "clients can read this option, so its config provider must be declared in the file of \
-             the node",
-        );
-    }
     Ok(resolved)
-}
-
-fn shows_arbitrary_text(key: &ConfigKey, value: &str) -> bool {
-    let is_text = [ConfigType::String, ConfigType::List, ConfigType::Class].contains(&key.kind);
-    let is_choice = matches!(key.valid, Validator::OneOf(_) | Validator::OneOfAnyCase(_));
-    let is_store_type = ["JKS", "PKCS12", "PEM"].contains(&value.trim());
-    is_text && !is_choice && !is_store_type
 }
 
 #[cfg(test)]
@@ -277,15 +265,29 @@ mod tests {
         let password = "listener.name.in.ssl.key.password";
         assert_eq!(set("", password, "a").as_deref(), Some("two"));
         assert_eq!(set("", password, "missing"), None);
-        assert_eq!(set("", "max.connections", "n").as_deref(), Some("7"));
-        assert_eq!(set("", "max.connections", "a"), None);
-        assert_eq!(set("", "ssl.provider", "a"), None);
-        assert_eq!(
-            set(DECLARATIONS, "ssl.provider", "a").as_deref(),
-            Some("two")
-        );
+        for file in ["", DECLARATIONS] {
+            assert_eq!(set(file, "max.connections", "n"), None);
+            assert_eq!(set(file, "leader.replication.throttled.rate", "a"), None);
+            assert_eq!(set(file, "ssl.provider", "a"), None);
+        }
         let limited = "config.providers=own\nconfig.providers.own.class=FileConfigProvider\n\
                        config.providers.own.param.allowed.paths=/no/such";
         assert_eq!(set(limited, password, "a"), None);
+    }
+
+    #[test]
+    fn a_provided_value_does_not_become_the_path_in_an_error() {
+        let (_scratch, folder) = folder_with_secrets();
+        let node = format!(
+            "config.providers=own\nconfig.providers.own.class=FileConfigProvider\n\
+             ssl.key.password=${{own:/no/${{file:{folder}/secrets:a}}:key}}"
+        );
+        let mut layers = ConfigLayers {
+            file: RawOptions(options(DECLARATIONS)),
+            node: RawOptions(options(&node)),
+            ..ConfigLayers::default()
+        };
+        let failures = resolve_dynamic_options(&mut layers);
+        assert!(!failures[0].1.message.contains("two"), "{failures:?}");
     }
 }

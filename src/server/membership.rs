@@ -91,6 +91,12 @@ pub(crate) enum Fault {
          controller.listener.names and cluster.id on all nodes."
     )]
     ZooKeeperCluster(&'static str),
+    #[error(
+        "KAFKA_INITIAL_CONTROLLERS names {0} voters, but is not used: this node would found a cluster \
+         of its own. Set controller.quorum.voters, or format all controllers with \
+         --initial-controllers."
+    )]
+    InitialControllers(usize),
 }
 
 /// The voters that `quorum-state` has at an ordinary start with these options, if that is known.
@@ -184,9 +190,13 @@ fn first_voters(config: &BrokerConfig, was_formatted: bool) -> Result<VoterIds, 
     if !config.voters.is_empty() {
         return Ok(configured_voters(config));
     }
+    if let count @ 2.. = config.initial_controller_count() {
+        return Err(Fault::InitialControllers(count));
+    }
     let cause = misspelling(config);
     let servers: Vec<(&str, u16)> = config.bootstrap_controllers().collect();
     match servers[..] {
+        [] if cause.is_none() && config.is_single_node_of_bitnami() => {}
         [] if cause.is_some() || !config.endpoints.controller_names.is_empty() => {
             return Err(Fault::NoVoters(cause));
         }

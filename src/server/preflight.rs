@@ -97,6 +97,24 @@ pub(crate) enum Fault {
     #[error("{0}, and {1}: correct the name, or remove the option")]
     Misspelled(Misspelling, &'static str),
     #[error(
+        "{option} names no listener of this node, and the listener {listener} asks no client for a \
+         certificate: write listener.name.{}.ssl.client.auth, or remove the option",
+        .listener.to_lowercase()
+    )]
+    StrayClientAuth { option: String, listener: String },
+    #[error(
+        "Stored node id {stored} in {} doesn't match the id {configured} from {variable}, which \
+         earlier releases ignored. To keep the data, set {variable}={stored}, and use that id for \
+         this node in the list of voters, if there is one.",
+        .dir.display()
+    )]
+    IdOfBitnamiVariable {
+        dir: PathBuf,
+        stored: i32,
+        configured: i32,
+        variable: String,
+    },
+    #[error(
         "No `meta.properties` found in {}, and auto.format.enable is false. If the directory should \
          have data, check log.dirs and its mount; if it is new, run `barnabas format`.",
         .0.display()
@@ -144,6 +162,7 @@ pub(super) fn check(config: &BrokerConfig) -> Result<StartPlan, Fault> {
     let log_dirs: Vec<PathBuf> = config.data_dirs().iter().map(|it| absolute(it)).collect();
     let metadata_dir = absolute(&config.metadata_dir().unwrap_or_default());
     let found = FoundDirectories::read(&log_dirs, &metadata_dir)?;
+    found.check_id_of_bitnami_variable(config)?;
     found.check_identities(config.node_id)?;
     let expected = membership::expected_voters(config);
     let stored = StoredVoters::read(Disk, &metadata_dir, expected.as_ref())?;
@@ -156,6 +175,7 @@ pub(super) fn check(config: &BrokerConfig) -> Result<StartPlan, Fault> {
         found.check_no_zookeeper_data()?;
     }
     check_spelling(config, membership, &found)?;
+    check_client_auth(config)?;
     check_formatting(config, membership, &found)?;
     let identity = NodeIdentity {
         cluster_id: choose_cluster_id(config, membership, &found)?,
@@ -232,6 +252,25 @@ impl FoundDirectories {
         formatted.find_map(|(path, found)| Some((path, found.cluster_id.as_ref()?)))
     }
 
+    /// Kafka's advice for another id is to remove the data, which would be wrong after an upgrade.
+    fn check_id_of_bitnami_variable(&self, config: &BrokerConfig) -> Result<(), Fault> {
+        let variables = &config.bitnami_variables;
+        let Some(variable) = variables.get("node.id").or(variables.get("broker.id")) else {
+            return Ok(());
+        };
+        for (dir, found) in &self.formatted {
+            if let Some(stored) = found.node_id.filter(|id| *id != config.node_id) {
+                return Err(Fault::IdOfBitnamiVariable {
+                    dir: dir.clone(),
+                    stored,
+                    configured: config.node_id,
+                    variable: variable.clone(),
+                });
+            }
+        }
+        Ok(())
+    }
+
     fn check_identities(&self, node_id: i32) -> Result<(), Fault> {
         let cluster_id = self.cluster_id().map(|(_, id)| id.clone());
         let identity = NodeIdentity {
@@ -278,6 +317,20 @@ fn check_spelling(
     }
     if is_member {
         refuse(DURABILITY_OPTIONS, "without it records could be lost")?;
+    }
+    Ok(())
+}
+
+/// An option for a listener of other nodes is harmless while no listener here is open without it.
+fn check_client_auth(config: &BrokerConfig) -> Result<(), Fault> {
+    for option in config.stray_client_auth_options() {
+        if let Some(listener) = config.tls_listeners_without_client_auth().next() {
+            return Err(Fault::StrayClientAuth {
+                option: option.to_owned(),
+                listener: listener.to_owned(),
+            });
+        }
+        warn!("{option} has no effect: it names no listener of this node");
     }
     Ok(())
 }
