@@ -46,6 +46,9 @@ const HEARTBEATS_PER_TIMEOUT: u32 = 4;
 /// How often a voter without a leader repeats its warning.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
+const PASSIVE: &str = "the metadata log of this controller is empty or incomplete, so it neither \
+    votes nor founds a cluster until the other controllers have responded";
+
 /// The election state of this voter.
 pub(super) struct Elections {
     raft: Raft<RaftTypes>,
@@ -435,9 +438,10 @@ impl Elections {
         let failures: String = failures.collect();
         let is_passive = self.shared.voter_state.lock().is_passive();
         match leader_of_others {
-            _ if is_passive => warn!(
-                "the metadata log of this controller is empty or incomplete, so it neither votes nor \
-                 founds a cluster until the other controllers have responded{failures}"
+            None if is_passive => warn!("{PASSIVE}{failures}"),
+            Some(leader) if is_passive => warn!(
+                "{PASSIVE}{failures}; controller {leader} leads the quorum, so check also whether \
+                 another process uses node.id={this_node}"
             ),
             Some(leader) => warn!(
                 "controller {leader} leads the quorum, but its requests do not arrive here: either it \
