@@ -105,7 +105,9 @@ fn keep_replaced_directories(settings: &mut Vec<Setting>, has_file: bool) {
                 all.find(|it| it.name == name && (with_replacements || !is_replacement(it)));
             found.map(|it| it.value.as_str())
         };
-        let list = last("log.dirs").or(last("log.dir")).unwrap_or(default);
+        let list = last("log.dirs")
+            .or_else(|| last("log.dir"))
+            .unwrap_or(default);
         let mut directories = parse_list(list).into_iter();
         directories.find(|dir| directory_presence(dir) == DirectoryState::Formatted)
     };

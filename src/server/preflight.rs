@@ -255,7 +255,8 @@ impl FoundDirectories {
     /// Kafka's advice for another id is to remove the data, which would be wrong after an upgrade.
     fn check_id_of_bitnami_variable(&self, config: &BrokerConfig) -> Result<(), Fault> {
         let variables = &config.bitnami_variables;
-        let Some(variable) = variables.get("node.id").or(variables.get("broker.id")) else {
+        let variable = variables.get("node.id");
+        let Some(variable) = variable.or_else(|| variables.get("broker.id")) else {
             return Ok(());
         };
         for (dir, found) in &self.formatted {
