@@ -55,8 +55,9 @@ impl LeaderAndIsr {
         self.limits.min_in_sync.min(self.replicas.len())
     }
 
+    /// An only replica lacks nothing, although it is outside the ISR while its broker starts.
     pub(super) fn has_all_in_sync(&self) -> bool {
-        self.replicas.iter().all(|id| self.isr.contains(id))
+        self.replicas.len() == 1 || self.replicas.iter().all(|id| self.isr.contains(id))
     }
 
     /// Whether enough replicas are in sync for acks=all.
