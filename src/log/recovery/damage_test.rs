@@ -75,6 +75,20 @@ fn only_gaps_above_the_recovery_point_are_unverified() {
     }
 }
 
+/// A leader with such a log stored the retry of a lost batch again, behind the follower's copy of it.
+#[test]
+fn a_gap_that_only_empty_segments_follow_ends_the_log() {
+    let dir = TempDir::new();
+    let (_, batches) = closed_log(&dir);
+    let segments = files(dir.path(), ".log");
+    write_file(&segments[0], &batches[&0]);
+    segments[1..].iter().for_each(|path| write_file(path, &[]));
+    let log = reopen(dir.path(), small_segments(), false, 0).reader();
+    assert_eq!((log.unverified_gap(), log.log_end_offset()), (None, 2));
+    assert_eq!(files(dir.path(), ".log"), segments[..1]);
+    assert!(files(dir.path(), ".snapshot").is_empty());
+}
+
 #[test]
 fn a_gap_stays_unverified_over_restarts_until_it_is_accepted_or_truncated() {
     for (is_clean, end) in [(true, 80), (true, 2), (false, 80), (false, 2)] {

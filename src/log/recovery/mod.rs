@@ -522,6 +522,12 @@ fn recover_segments(
         }
         let unsynced = durable_offset..recovery.next_segment_offset;
         if at + 1 < segments.len() && unsynced.contains(&recovery.next_offset) {
+            // Compaction keeps the last batch of a log, so a power loss has cut this one. Empty
+            // segments would hide that from followers that have the lost batches.
+            if !has_any_batch(&segments[at + 1..])? {
+                keep = at + 1;
+                break;
+            }
             unverified_gap.get_or_insert(recovery.next_offset);
         }
     }
@@ -539,6 +545,18 @@ fn recover_segments(
         unverified_gap,
         log_end: log_end.max(last.base_offset),
     })
+}
+
+/// Whether one of these segments begins with a batch.
+fn has_any_batch(segments: &[Arc<Segment>]) -> Result<bool, Fault> {
+    for segment in segments {
+        match segment.first_batch() {
+            Ok(Some(_)) => return Ok(true),
+            Err(fault) if !fault.is_corruption() => return Err(fault),
+            Ok(None) | Err(_) => {}
+        }
+    }
+    Ok(false)
 }
 
 /// Removes segments above the new log end, and syncs the directory. A restored segment would follow
