@@ -1,7 +1,8 @@
 """librdkafka: first_message.py BOOTSTRAP TOPIC COUNT [OPTION=VALUE...]
 
 COUNT new consumer groups read their first message, one after the other, with the default settings of librdkafka.
-Prints "subscribes GROUP" and "got GROUP MILLISECONDS".
+Each prints "awaits GROUP", waits for a line of input, and prints "subscribes GROUP" and
+"got GROUP MILLISECONDS".
 """
 
 import sys
@@ -17,6 +18,8 @@ def main():
         group = f"fresh-{number}"
         settings = {"bootstrap.servers": BOOTSTRAP, "group.id": group, "auto.offset.reset": "earliest"}
         settings.update(option.split("=", 1) for option in OPTIONS)
+        print("awaits", group, flush=True)
+        sys.stdin.readline()
         consumer = Consumer(settings)
         print("subscribes", group, flush=True)
         began = time.monotonic()

@@ -48,7 +48,7 @@ pub struct FirstMessage {
     /// Milliseconds from subscribing to the first message, measured by the client.
     pub ms: f64,
     pub subscribed: Instant,
-    /// The requests that the client sent in this time.
+    /// The requests that the client sent from its creation until then.
     pub requests: Vec<Exchange>,
 }
 
@@ -59,10 +59,15 @@ pub fn measure(kind: BrokerKind, client: GroupClient, groups: usize) -> Vec<Firs
     let broker = Broker::start_kind(kind, &[("advertised.listeners", &advertised)]);
     let proxy = RecordingProxy::start(port, broker.port()).expect("the port is free");
     kcat_with_input(&broker, &["-P", "-t", "t", "-p", "0"], b"a message\n");
-    let program = client.start(&proxy.bootstrap(), groups);
+    let mut program = client.start(&proxy.bootstrap(), groups);
     let mut messages = Vec::new();
     for number in 0..groups {
         let group = format!("fresh-{number}");
+        // The client waits, so that its requests belong to this group however late its lines are read.
+        let awaits = format!("awaits {group}");
+        program.wait_for_line(0, |line| line == awaits, LIMIT);
+        let created = Instant::now();
+        program.write_line("");
         let begins = format!("subscribes {group}");
         program.wait_for_line(0, |line| line == begins, LIMIT);
         let subscribed = Instant::now();
@@ -71,7 +76,7 @@ pub fn measure(kind: BrokerKind, client: GroupClient, groups: usize) -> Vec<Firs
         let ms = line[got.len()..].parse().expect("milliseconds");
         let ended = Instant::now();
         let mut requests = proxy.exchanges();
-        requests.retain(|request| (subscribed..=ended).contains(&request.sent_at));
+        requests.retain(|request| (created..=ended).contains(&request.sent_at));
         messages.push(FirstMessage {
             ms,
             subscribed,
