@@ -234,6 +234,8 @@ fn a_killed_broker_is_replaced_and_returns_long_before_its_session_ends() {
         cluster.kill(id);
         cluster.wait_for_partitions("t", |all| all.iter().all(|it| !it.isr.contains(&id)));
         cluster.restart(id);
+        // While this file is open, a new lock file cannot get its inode by chance.
+        let _lock = fs::File::open(cluster.node(id).log_dir().join(".lock")).unwrap();
         cluster.kill(id);
         cluster.restart(id);
         assert!(!cluster.node(id).output().contains("DUPLICATE"));

@@ -48,7 +48,12 @@ pub(super) fn open_directories(plan: &StartPlan) -> Result<OpenedDirectories, Fa
     let metadata_id = held.id();
     warn_of_formatting(plan, metadata);
     // [`LogDirs`] locks the metadata directory if it is also a log directory.
-    let held = (!paths.contains(metadata)).then_some(held);
+    let held = if paths.contains(metadata) {
+        held.hand_over();
+        None
+    } else {
+        Some(held)
+    };
     let (dirs, failed) = LogDirs::open(Disk, paths, identity, FileLimits::of_process());
     let mut reasons = Vec::new();
     for FailedDir { path, fault } in failed {

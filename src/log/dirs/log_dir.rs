@@ -610,6 +610,12 @@ impl LockedDir {
     pub(crate) fn id(&self) -> DirectoryId {
         self.id
     }
+
+    /// Unlocks the directory for another owner in this process. The file stays, because its inode
+    /// proves to the controller that the process which held it before has ended.
+    pub(crate) fn hand_over(mut self) {
+        self.lock = None;
+    }
 }
 
 impl Drop for LockedDir {
