@@ -145,10 +145,8 @@ fn two_empty_nodes_wait_for_the_third_instead_of_founding_a_cluster() {
     );
     assert!(first_segment(&cluster, 2).is_empty());
     cluster.start_all();
-    wait_for_log(
-        cluster.node(2),
-        "no majority of the controllers has an intact",
-    );
+    let warning = "no majority of the controllers has an intact";
+    assert!((2..=3).any(|id| cluster.node(id).output().contains(warning)));
     assert_eq!(topics(&cluster, 3), ["t"]);
 }
 

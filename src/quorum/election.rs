@@ -413,7 +413,7 @@ impl Elections {
             %dir,
             "the metadata log is empty, but the cluster is not new; this controller copies the log from the leader"
         );
-        if !tally.has_intact_majority() {
+        if !tally.has_reliable_majority() {
             warn!(
                 "no majority of the controllers has an intact metadata log, so the cluster continues \
                  with the newest remaining one; changes that only lost disks had are missing"

@@ -53,7 +53,6 @@ impl PreVoteTally {
     /// Whether the responses so far and that of the candidate itself allow an election.
     pub(super) fn is_won(&self, own: &PreVoteResponse) -> bool {
         let granted = self.responses.iter().chain([own]).filter(|it| it.granted);
-        let is_reliable = |it: &&PreVoteResponse| !it.is_catching_up || it.knows_lost_promises;
         let reliable = granted.clone().filter(is_reliable).count();
         own.granted && (reliable >= self.majority() || granted.count() == self.voters)
     }
@@ -89,9 +88,9 @@ impl PreVoteTally {
             && all().filter(|it| it.was_formatted).count() >= self.majority()
     }
 
-    /// Whether enough other voters have kept their logs to have every committed record.
-    pub(super) fn has_intact_majority(&self) -> bool {
-        self.intact_voters() >= self.majority()
+    /// Whether a majority takes part already, as in a cluster that was founded a moment ago.
+    pub(super) fn has_reliable_majority(&self) -> bool {
+        self.responses.iter().filter(is_reliable).count() >= self.majority()
     }
 
     fn intact_voters(&self) -> usize {
@@ -108,6 +107,10 @@ impl PreVoteTally {
         let mut leaders = self.responses.iter().map(|response| response.leader);
         leaders.find(|leader| *leader >= 0)
     }
+}
+
+fn is_reliable(response: &&PreVoteResponse) -> bool {
+    !response.is_catching_up || response.knows_lost_promises
 }
 
 #[cfg(test)]
