@@ -1,7 +1,6 @@
 //! Data, options, metrics and command lines of earlier releases still work. `fixtures/releases` has
 //! a data directory of each, stored by `scripts/release-folder`.
 
-#[path = "releases/clusters.rs"]
 mod clusters;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,7 +2,7 @@
 //! their group: no rebalance, and no partition of `__consumer_offsets` is read again.
 //!
 //! The disk is full for 10 seconds, longer than the session of the members. By hand:
-//! `FULL_DISK_SECONDS=300 scripts/test --test groups_outlast_a_full_disk`.
+//! `FULL_DISK_SECONDS=300 scripts/test --test protocol groups_outlast_a_full_disk`.
 
 use std::time::Duration;
 

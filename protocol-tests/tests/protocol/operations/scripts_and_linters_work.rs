@@ -85,7 +85,7 @@ fn scripts_accept_their_documented_options() {
         (
             "bench smoke",
             0,
-            "cargo test -p protocol-tests --test requests_stay_within_their_cost_limits",
+            "cargo test -p protocol-tests --test protocol costs::requests_stay_within_their_cost_limits",
         ),
         // Only the last option has an invalid value, so the earlier ones are accepted.
         (

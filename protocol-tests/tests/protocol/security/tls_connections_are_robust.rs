@@ -1,7 +1,6 @@
 //! The TLS protocol of a listener, as openssl sees it, and connections that fail: each costs only
 //! itself and leaves one line in the log that names the cause.
 
-#[path = "tls/trust.rs"]
 mod trust;
 
 use std::fs;

@@ -363,7 +363,7 @@ fn original_requests(served: &BTreeMap<i16, (i16, i16)>) -> OriginalRequests {
             seeds.entry((key, version)).or_default().push(body);
         }
     };
-    for line in split_lines(include_str!("../fixtures/requests.txt")) {
+    for line in split_lines(include_str!("../../../fixtures/requests.txt")) {
         let [key, version, body] = line[..] else {
             panic!("{line:?}")
         };
@@ -404,7 +404,7 @@ fn body<R: Request>(version: i16, request: &R) -> Vec<u8> {
 
 /// API key, version and frame of each recorded request, and whether Apache Kafka responded.
 fn recorded_requests() -> Vec<(i16, i16, Vec<u8>, bool)> {
-    split_lines(include_str!("../fixtures/recorded.txt"))
+    split_lines(include_str!("../../../fixtures/recorded.txt"))
         .map(|line| {
             let [key, version, frame, answer] = line[..] else {
                 panic!("{line:?}")

@@ -1,0 +1,10 @@
+//! Topics, options and Kafka's command-line tools on one node.
+
+mod administration_takes_effect_at_once;
+mod built_in_tools_match_kafka;
+mod controller_responses_match_kafka;
+mod log_levels_can_be_changed;
+mod metadata_changes_are_atomic_for_clients;
+mod prometheus_reads_the_metrics;
+mod reported_administration_bugs_are_absent;
+mod tools_match_kafka;

@@ -1,0 +1,5 @@
+//! Stock clients that write and read records.
+
+mod clients_read_each_others_records;
+mod confluent_python_reads_its_records;
+mod kcat_returns_every_byte;

@@ -1,0 +1,13 @@
+//! Several nodes: the quorum, replication, failures, and nodes of Apache Kafka.
+
+mod brokers_are_fenced_only_on_proof;
+mod cluster_tools_match_kafka;
+mod clusters_lose_nothing_under_load;
+mod controller_listener_matches_kafka;
+mod mixed_clusters_replicate_both_ways;
+mod partitions_outlast_failing_replicas;
+mod quorum_is_never_split;
+mod quorum_survives_lost_controllers;
+mod replicas_and_coordinators_move_between_brokers;
+mod replicas_return_after_losses;
+mod reported_replication_bugs_are_absent;

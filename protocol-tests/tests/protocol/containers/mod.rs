@@ -1,0 +1,6 @@
+//! The container image.
+
+mod compose_examples_of_kafka_work;
+mod containers_accept_usual_settings;
+mod image_finds_its_settings_and_data;
+mod testcontainers_modules_start_the_image;

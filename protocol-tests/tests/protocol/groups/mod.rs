@@ -1,0 +1,11 @@
+//! Classic groups, consumer groups and their offsets.
+
+mod consumer_groups_follow_kip_848;
+mod group_tools_match_kafka;
+mod groups_outlast_a_full_disk;
+mod groups_read_every_record;
+mod kcat_streams_and_connect_use_groups;
+mod large_groups_rebalance_evenly;
+mod new_groups_read_without_delay;
+mod reported_group_bugs_are_absent;
+mod waiting_commits_delay_no_others;

@@ -1,0 +1,14 @@
+//! The protocol tests, by subject. They form one program, because each further one is compiled and
+//! linked on its own.
+
+mod administration;
+mod clients;
+mod clusters;
+mod containers;
+mod costs;
+mod groups;
+mod operations;
+mod requests;
+mod security;
+mod storage;
+mod transactions;

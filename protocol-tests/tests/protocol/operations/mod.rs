@@ -1,0 +1,7 @@
+//! Starts, stops, wrong options, upgrades and the scripts of the project.
+
+mod broker_starts_and_stops;
+mod data_of_earlier_releases_is_readable;
+mod mistakes_and_failures_are_handled_clearly;
+mod scripts_and_linters_work;
+mod wrong_options_do_no_harm;

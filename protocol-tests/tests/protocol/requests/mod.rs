@@ -1,0 +1,11 @@
+//! Raw requests of every API and version, valid and hostile, and the connections that carry them.
+
+mod every_api_version_is_supported;
+mod fetch_sessions_return_only_changes;
+mod fetch_waits_as_in_kafka;
+mod hostile_bytes_do_no_harm;
+mod listeners_enforce_connection_limits;
+mod mutated_requests_do_no_harm;
+mod pipelined_requests_are_answered_in_order;
+mod recorded_requests_get_the_responses_of_kafka;
+mod reported_protocol_bugs_are_absent;

@@ -1,0 +1,6 @@
+//! TLS, key stores, and requests for security features.
+
+mod clients_use_tls;
+mod key_stores_are_used_and_renewed;
+mod security_requests_fail_without_security;
+mod tls_connections_are_robust;
