@@ -35,7 +35,14 @@ takes precedence over all three. The mode of an option says what can be changed:
 | cluster-wide | for one broker, or with `--entity-default` for all |
 | any time | for one topic, group, client or address |
 
+Listeners are an exception to these modes. `kafka-configs` accepts a change of `listeners` or
+`listener.security.protocol.map`, but it has no effect, even after a restart. Changed key stores and
+trust stores apply at once, other options of TLS at the next start.
+
 With the prefix `listener.name.NAME.` an option applies to one listener.
+
+The tables omit [`config.providers`](#placeholders) and `cluster.id`, with which a node
+[formats empty directories](clusters.md#configuration).
 
 The file may be in UTF-8, UTF-16 or ISO 8859-1, with the line ends of any system. Options without effect
 are accepted and shown, so that existing files work; their description gives the reason.

@@ -34,7 +34,7 @@ macro_rules! metadata_keys {
     /// The longest random delay between two elections.
     "controller.quorum.election.backoff.max.ms"
         controller_quorum_election_backoff_max_ms: i32 = "1000", AtLeast(0), ReadOnly;
-    /// A controller stands for election when it could not fetch from the active one for this long.
+    /// A controller stands for election when the active one has been silent for this long.
     "controller.quorum.fetch.timeout.ms"
         controller_quorum_fetch_timeout_ms: i32 = "2000", AtLeast(0), ReadOnly;
     /// The time for which changes of metadata are collected before they are written.
