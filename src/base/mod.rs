@@ -1,8 +1,9 @@
-//! What all other modules use: ids, deadlines, rates, variable-length integers, a hash and regular
-//! expressions of topic names.
+//! What all other modules use: ids, deadlines, back-offs, rates, variable-length integers, a hash and
+//! regular expressions of topic names.
 //!
 //! This module does no I/O, reads no clock and uses no random numbers, except to seed hash maps.
 
+mod backoff;
 pub(crate) mod ids;
 mod lock_id;
 pub(crate) mod murmur2;
@@ -20,6 +21,7 @@ pub(crate) type FastMap<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 #[cfg(test)]
 pub(crate) type FastMap<K, V> = HashMap<K, V>;
 
+pub(crate) use backoff::Backoff;
 pub(crate) use ids::{
     DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, ProducerId, TopicId, TopicPartition, Uuid,
 };

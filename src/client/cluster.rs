@@ -13,6 +13,7 @@ use tracing::warn;
 
 use super::connection::Connection;
 use super::error::ClientError;
+use crate::base::Backoff;
 use crate::os::{clock, net};
 use crate::protocol::error::ErrorCode;
 
@@ -69,17 +70,17 @@ pub(crate) struct Cluster {
 #[derive(Debug)]
 pub(crate) struct Retries {
     deadline: Instant,
-    backoff: Duration,
+    backoff: Backoff,
 }
 
 impl Retries {
     /// Waits for the next attempt, or returns `false` at once if there is no time for one.
     pub(crate) async fn wait(&mut self) -> bool {
-        if clock::now() + self.backoff >= self.deadline {
+        let delay = self.backoff.next_delay(BACKOFF_MAX);
+        if clock::now() + delay >= self.deadline {
             return false;
         }
-        clock::sleep(self.backoff).await;
-        self.backoff = (self.backoff * 2).min(BACKOFF_MAX);
+        clock::sleep(delay).await;
         true
     }
 }
@@ -175,7 +176,7 @@ impl Cluster {
     pub(crate) fn retries(&self) -> Retries {
         Retries {
             deadline: clock::now() + self.options.api_timeout,
-            backoff: BACKOFF_MIN,
+            backoff: Backoff::doubling(BACKOFF_MIN),
         }
     }
 

@@ -20,7 +20,7 @@ use super::connection::Connection;
 use super::encoding::{decode_response, encode_request};
 use super::error::ClientError;
 use super::node::{HostAndPort, NodeConnector};
-use crate::base::{LeaderEpoch, NodeId};
+use crate::base::{Backoff, LeaderEpoch, NodeId};
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
 
@@ -116,7 +116,7 @@ impl ControllerChannel {
         *failure = ClientError::TimedOut { address };
         let local = self.route.local.as_deref();
         let local = local.filter(|_| location.id == self.route.node_id);
-        let mut delay = RETRY_DELAY_MIN;
+        let mut backoff = Backoff::doubling(RETRY_DELAY_MIN);
         loop {
             let result = match local {
                 Some(local) => Ok(self.call_local(local, request).await?),
@@ -127,8 +127,7 @@ impl ControllerChannel {
                 Ok(response) => return Ok(response),
                 Err(error) => error,
             };
-            clock::sleep(delay).await;
-            delay = (delay * 2).min(RETRY_DELAY_MAX);
+            clock::sleep(backoff.next_delay(RETRY_DELAY_MAX)).await;
         }
     }
 

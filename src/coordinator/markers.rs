@@ -21,7 +21,7 @@ use super::leaders::LeaderConnections;
 use super::txn::TxnMachine;
 use super::txn::records::by_topic;
 use super::txn::requests::{Marker, MarkersMissing, MarkersWritten, WriteMarkers};
-use crate::base::{NodeId, TopicPartition};
+use crate::base::{Backoff, NodeId, TopicPartition};
 use crate::machine::handle::{SendError, WeakHandle};
 use crate::machine::request::Request;
 use crate::metadata::names::GROUP_METADATA_TOPIC;
@@ -37,8 +37,8 @@ use crate::replica::{TransactionVerification, commit};
 /// The delay between two attempts doubles between these bounds.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
-/// The attempt after which a transaction is logged as delayed.
-const ATTEMPTS_BEFORE_WARNING: u64 = 100;
+/// A transaction is logged as delayed when its first attempt and this many more have failed.
+const RETRIES_BEFORE_WARNING: u32 = 99;
 
 pub(crate) struct MarkerWriter {
     pub(super) node: NodeId,
@@ -60,8 +60,8 @@ impl MarkerWriter {
             marker,
             mut partitions,
         } = work;
-        let mut delay = RETRY_DELAY_MIN;
-        for attempt in 1_u64.. {
+        let mut backoff = Backoff::doubling(RETRY_DELAY_MIN);
+        loop {
             let missing_before = partitions.len();
             partitions = self.write_all(marker, partitions).await;
             let Some(machine) = machine.upgrade().filter(|it| !it.is_stopped()) else {
@@ -76,13 +76,12 @@ impl MarkerWriter {
                 let missing = MarkersMissing(transactional_id.clone(), partitions.clone());
                 // Only DescribeTransactions depends on this event.
                 let _ = machine.send(missing.into_event()).await;
-            } else if attempt == ATTEMPTS_BEFORE_WARNING {
+            } else if backoff.failures() == RETRIES_BEFORE_WARNING {
                 warn!(%transactional_id, partition = %partitions[0], "a transaction cannot end until a partition accepts its marker");
             }
             // A handle would keep the state machine of a former leader running.
             drop(machine);
-            clock::sleep(delay).await;
-            delay = (delay * 2).min(RETRY_DELAY_MAX);
+            clock::sleep(backoff.next_delay(RETRY_DELAY_MAX)).await;
         }
     }
 

@@ -11,6 +11,7 @@ use tracing::{debug, trace};
 
 use super::cluster::BROKER_PORT;
 use super::{TOPIC, World};
+use crate::base::Backoff;
 use crate::client::Connection;
 use crate::os::{clock, sim};
 use crate::protocol::error::ErrorCode;
@@ -134,14 +135,15 @@ impl Client {
 
     /// Repeats an operation until it succeeds, each time with new metadata.
     pub(super) async fn retry<T>(&mut self, attempt: impl AsyncFn(&mut Self) -> Option<T>) -> T {
-        let mut backoff_ms_max = 20;
+        let mut backoff = Backoff::growing(Duration::from_millis(20), 300, Duration::ZERO);
         loop {
             if let Some(result) = attempt(self).await {
                 return result;
             }
             self.leader = None;
-            clock::sleep(sim::millis(1..=backoff_ms_max)).await;
-            backoff_ms_max = (3 * backoff_ms_max).min(1000);
+            let delay_max = backoff.next_delay(Duration::from_secs(1));
+            let delay_max_ms = usize::try_from(delay_max.as_millis()).unwrap();
+            clock::sleep(sim::millis(1..=delay_max_ms)).await;
         }
     }
 }
