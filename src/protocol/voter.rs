@@ -1,5 +1,5 @@
 //! The API that carries messages between the controllers of Barnabas. Its key is far from Kafka's,
-//! and ApiVersions does not list it. `quorum/wire.rs` defines the messages.
+//! and ApiVersions does not list it. `quorum/rpc/wire.rs` defines the messages.
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;

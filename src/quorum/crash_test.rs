@@ -21,18 +21,19 @@ use crate::os::sim_disk::{self, CrashedDisk, Failure, OperationLog};
 use crate::protocol::records::batch::{Batch, BatchHeader};
 
 use super::driver;
-use super::entry::{Entry, EntryContent, EntryId, log_id, static_members, term_of};
-use super::open::{self, OpenedLog};
 use super::quorum_test::{decode_records, option_record};
-use super::retention;
+use super::raft::entry::{Entry, EntryContent, EntryId, log_id, static_members, term_of};
+use super::raft::state_machine;
+use super::raft::store::{LogStore, election_from_vote};
+use super::raft::voter_requests::save_received_snapshot;
+use super::rpc::wire::{InstallSnapshotRequest, LogPosition};
 use super::settings::Settings;
 use super::shared::Shared;
-use super::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
-use super::state_files::Election;
-use super::store::{LogStore, election_from_vote};
-use super::voter_requests::save_received_snapshot;
-use super::wire::{InstallSnapshotRequest, LogPosition};
-use super::{control, state_machine};
+use super::storage::control;
+use super::storage::open::{self, OpenedLog};
+use super::storage::retention;
+use super::storage::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
+use super::storage::state_files::Election;
 
 /// The number of random seeds, restarts per seed, crashes per restart, and steps before a crash.
 const SEEDS: u64 = 40;

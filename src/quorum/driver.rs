@@ -14,25 +14,25 @@ use crate::os::disk::Disk;
 use crate::os::tasks::{self, Tasks};
 
 use super::QuorumView;
-use super::connections::VoterConnections;
-use super::election::Elections;
-use super::entry::{RaftTypes, epoch_of};
 use super::fault::{Fault, IoContext};
-use super::flusher::Flusher;
-use super::journal::{self, ProposalQueue};
 use super::metadata_loader::{ImagePublisher, MetadataLoader};
-use super::observer::Observer;
-use super::observer_log::ObserverLog;
-use super::open::{self, OpenedLog};
-use super::peers::{Peers, VoterTransport};
-use super::retention;
+use super::observer::fetcher::Observer;
+use super::observer::observer_log::ObserverLog;
+use super::raft::elections::Elections;
+use super::raft::entry::{RaftTypes, epoch_of};
+use super::raft::journal::{self, ProposalQueue};
+use super::raft::state_machine::StateMachine;
+use super::raft::store::LogStore;
+use super::raft::voter_requests::{QueuedRequest, VoterRequests};
+use super::rpc::connections::VoterConnections;
+use super::rpc::peers::{Peers, VoterTransport};
 use super::settings::Settings;
 use super::shared::{ElectedLeader, Leadership, Shared};
-use super::snapshot;
-use super::state_files::Election;
-use super::state_machine::StateMachine;
-use super::store::LogStore;
-use super::voter_requests::{QueuedRequest, VoterRequests};
+use super::storage::flusher::Flusher;
+use super::storage::open::{self, OpenedLog};
+use super::storage::retention;
+use super::storage::snapshot;
+use super::storage::state_files::Election;
 
 /// The number of requests of other voters that may wait for the quorum thread.
 const QUEUED_REQUESTS_MAX: usize = 16;
@@ -225,7 +225,7 @@ pub(super) fn build_shared_state(
 fn raft_config(settings: &Settings) -> Config {
     Config {
         cluster_name: settings.cluster_id.clone(),
-        // `election.rs` triggers heartbeats and elections.
+        // `raft/elections.rs` triggers heartbeats and elections.
         enable_tick: false,
         heartbeat_interval: IDLE_MS,
         // openraft refuses votes for this long after a request of a leader. Pre-votes protect a

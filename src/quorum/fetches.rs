@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use super::fault::{Fault, IoContext};
-use super::snapshot::{self, SnapshotId};
+use super::storage::snapshot::{self, SnapshotId};
 use super::{QuorumView, ReplicaProgress};
 use crate::base::{DirectoryId, NodeId};
 use crate::os::clock;

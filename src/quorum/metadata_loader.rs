@@ -16,9 +16,9 @@ use crate::metadata::record::Record;
 use crate::protocol::records::batch::Batch;
 use crate::protocol::records::record::{BadRecord, Records};
 
-use super::control::INFLATE_MAX;
 use super::fault::Fault;
-use super::snapshot::{SnapshotContent, SnapshotId};
+use super::storage::control::INFLATE_MAX;
+use super::storage::snapshot::{SnapshotContent, SnapshotId};
 
 /// A committed metadata image and its position in the log.
 #[derive(Clone, Debug, Default)]

@@ -3,21 +3,18 @@
 //! The Raft log is Kafka's own `__cluster_metadata-0`; each record batch is one Raft entry. openraft
 //! decides what is committed, and its types are used only in this directory.
 //!
-//! - `settings`, `open`, `driver`: configuration, opening the log directory, the thread that runs Raft
-//! - `log`, `segment`, `scan`, `flusher`: record batches in segment files, and syncing them to disk
-//! - `state_files`: `quorum-state`, `quorum-anchor`; `snapshot`: `.checkpoint` files; `retention`
-//! - `entry`, `control`: a record batch as a Raft entry; control batches written by the quorum itself
-//! - `voter_history`: the voters and the kraft.version at each point of the log
-//! - `stored_voters`: reads the voters of a log that is not open
-//! - `store`, `state_machine`, `transport`: what openraft needs; `wire`: requests between voters
-//! - `peers`, `connections`: requests to other voters; `fragments`: large ones in parts
-//! - `voter_requests`, `rejection`: requests of other voters; `received`: checks their batches
-//! - `voter_state`: whether this voter is catching up, and what is committed; `origin`: how a log began
-//! - `election`, `pre_vote`: when a voter stands for election or resigns; `runtime`: tokio for openraft
-//! - `fetches`: serves the log to brokers; `observer`, `observer_log`: a broker fetches and stores it
-//! - `metadata_loader`: applies committed batches to the image; `journal`: appends of the controller
-//! - `copy`, `rebuild`: read the log of a stopped node, and replace it by a chosen copy
-//! - `shared`, `fault`: state shared by these modules, and the errors that stop the quorum
+//! - `settings`: the configuration
+//! - `fault`: the errors that stop the quorum
+//! - `storage/`: the log, its snapshots and the small files beside them
+//! - `metadata_loader`: applies committed batches to the image
+//! - `shared`: the open log and the published values, which the running parts share
+//! - `rpc/`: the requests between voters
+//! - `election/`: when a voter stands for election or resigns
+//! - `raft/`: a voter, which runs openraft
+//! - `observer/`: a broker, which fetches the log
+//! - `fetches`: serves the log to brokers
+//! - `driver`: the thread that runs a voter or an observer
+//! - `repair/`: reads and replaces the log of a stopped node
 //!
 //! ```text
 //! controller ─> QuorumJournal ─> openraft ─> store ─> log ─> flusher ─┐
@@ -26,44 +23,18 @@
 //!     └── Leadership, Image <─ metadata_loader <─ state_machine <─ committed batches
 //! ```
 
-mod connections;
-mod control;
-mod copy;
 mod driver;
 mod election;
-mod entry;
 mod fault;
 mod fetches;
-mod flusher;
-mod fragments;
-mod journal;
-mod log;
 mod metadata_loader;
 mod observer;
-mod observer_log;
-mod open;
-mod origin;
-mod peers;
-mod pre_vote;
-mod rebuild;
-mod received;
-mod rejection;
-mod retention;
-mod runtime;
-mod scan;
-mod segment;
+mod raft;
+mod repair;
+mod rpc;
 mod settings;
 mod shared;
-mod snapshot;
-mod state_files;
-mod state_machine;
-mod store;
-mod stored_voters;
-mod transport;
-mod voter_history;
-mod voter_requests;
-mod voter_state;
-mod wire;
+mod storage;
 
 #[cfg(test)]
 mod crash_test;
@@ -91,24 +62,25 @@ use crate::os::tasks::{self, Tasks};
 
 use driver::{RunningVoter, ThreadInputs};
 use fault::IoContext;
+use raft::voter_requests::QueuedRequest;
 use shared::Shared;
-use voter_requests::QueuedRequest;
+use storage::control;
 
-pub(crate) use copy::MetadataCopy;
 pub(crate) use fault::Fault;
 pub(crate) use fetches::{FETCH_BYTES_MAX, Fetched};
-pub(crate) use journal::QuorumJournal;
 pub(crate) use metadata_loader::{ImageUpdate, ImageUpdates, PublishedImage};
-pub(crate) use peers::VoterTransport;
-pub(crate) use rebuild::{Rebuild, spans_rebuild};
-pub(crate) use rejection::RejectedRequest;
-pub(crate) use retention::Retention;
+pub(crate) use raft::journal::QuorumJournal;
+pub(crate) use repair::copy::MetadataCopy;
+pub(crate) use repair::rebuild::{Rebuild, spans_rebuild};
+pub(crate) use rpc::peers::VoterTransport;
+pub(crate) use rpc::rejection::RejectedRequest;
 pub(crate) use settings::{Settings, Timeouts};
 pub(crate) use shared::Leadership;
-pub(crate) use snapshot::{
+pub(crate) use storage::retention::Retention;
+pub(crate) use storage::snapshot::{
     SnapshotId, read_bootstrap_records, write_bootstrap_records, write_initial_voters,
 };
-pub(crate) use stored_voters::{StoredVoters, VoterIds};
+pub(crate) use storage::stored_voters::{StoredVoters, VoterIds};
 
 /// The running quorum of this node.
 pub(crate) struct Quorum {

@@ -24,8 +24,10 @@ use crate::protocol::records::batch::Batches;
 use crate::protocol::records::control::ControlRecord;
 use crate::protocol::records::record::Records;
 
+use super::raft::entry;
+use super::storage::control;
+use super::storage::open;
 use super::{Fault, Leadership, Quorum, QuorumJournal, Retention, Settings};
-use super::{control, entry, open};
 
 /// A running quorum with a single voter.
 struct TestNode {

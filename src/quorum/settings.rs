@@ -9,8 +9,8 @@ use crate::client::{ClientError, Connection, HostAndPort, NodeConnector};
 use crate::metadata::record::Endpoint;
 use crate::protocol::records::control::VoterEndpoint;
 
-use super::retention::Retention;
-use super::state_files::QuorumStateFormat;
+use super::storage::retention::Retention;
+use super::storage::state_files::QuorumStateFormat;
 
 /// The options of the metadata quorum.
 #[derive(Clone, Debug)]

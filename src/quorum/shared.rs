@@ -14,20 +14,20 @@ use crate::base::{LeaderEpoch, NodeId};
 use crate::client::{ControllerLocation, HostAndPort};
 use crate::os::disk::Disk;
 
-use super::entry::StorageError;
 use super::fault::Fault;
 use super::fetches::Observers;
-use super::flusher::Flusher;
-use super::log::MetadataLog;
 use super::metadata_loader::ImagePublisher;
+use super::raft::entry::StorageError;
 use super::settings::Settings;
-use super::state_files::{LogStart, QuorumState};
-use super::voter_history::VoterInfo;
-use super::voter_state::VoterState;
+use super::storage::flusher::Flusher;
+use super::storage::log::MetadataLog;
+use super::storage::state_files::{LogStart, QuorumState};
+use super::storage::voter_history::VoterInfo;
+use super::storage::voter_state::VoterState;
 
 /// The shared state of the quorum. Each lock is held only for a few lines of code.
 #[derive(Debug)]
-pub(super) struct Shared {
+pub(crate) struct Shared {
     pub(super) settings: Settings,
     pub(super) disk: Disk,
     pub(super) dir: PathBuf,

@@ -18,15 +18,16 @@ use crate::os::random::TestRng;
 use crate::os::tasks::Tasks;
 use crate::protocol::records::checksum::crc32c;
 
-use super::peers::{RequestError, ResponseFuture, VoterTransport, decode_response};
 use super::quorum_test::option_record;
-use super::voter_state::VoterFile;
-use super::wire::{
+use super::rpc::peers::{RequestError, ResponseFuture, VoterTransport, decode_response};
+use super::rpc::wire::{
     self, AppendBatchesRequest, AppendBatchesResponse, FragmentRequest, FragmentResponse,
     GrantVoteRequest, GrantVoteResponse, LogPosition, PreVoteResponse, RequestHeader, VoteState,
     VoterRequest,
 };
-use super::{Quorum, Settings, control};
+use super::storage::control;
+use super::storage::voter_state::VoterFile;
+use super::{Quorum, Settings};
 
 /// Passes requests between the running voters of one process.
 #[derive(Clone, Default)]

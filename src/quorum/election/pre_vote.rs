@@ -1,0 +1,216 @@
+//! Draws two conclusions from the responses to a pre-vote (KIP-996): whether a voter stands for
+//! election, and what a voter that has lost its log may have promised before.
+//!
+//! Raft relies on each voter to remember its votes and the records that it has acknowledged. Every
+//! vote and every commit involved a majority, so enough of the other voters together remember them
+//! too. Until a voter has their responses, it neither votes nor acknowledges.
+
+use crate::quorum::rpc::wire::PreVoteResponse;
+
+/// The end of a log, in the order in which an election compares logs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct LogEnd {
+    pub(crate) epoch: i32,
+    pub(crate) offset: i64,
+}
+
+/// The upper limit of what a voter may have promised before it lost its log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct LostPromises {
+    /// The voter may have voted in this epoch, so earlier leaders must get no acknowledgement.
+    pub(crate) epoch: i32,
+    /// A candidate with an older log may lack committed records.
+    pub(crate) log_end: LogEnd,
+    /// False if a voter of an earlier release has responded, which does not send its epochs.
+    pub(crate) is_proven: bool,
+}
+
+/// The responses of the other voters to one pre-vote.
+pub(crate) struct PreVoteTally {
+    voters: usize,
+    responses: Vec<PreVoteResponse>,
+    has_refusal: bool,
+}
+
+impl PreVoteTally {
+    pub(crate) fn new(voters: usize) -> Self {
+        Self {
+            voters,
+            responses: Vec::new(),
+            has_refusal: false,
+        }
+    }
+
+    pub(crate) fn add(&mut self, response: PreVoteResponse) {
+        self.responses.push(response);
+    }
+
+    /// Records that a node runs at the address of a voter, but disagrees about the quorum.
+    pub(crate) fn add_refusal(&mut self) {
+        self.has_refusal = true;
+    }
+
+    /// Whether the responses so far and that of the candidate itself allow an election.
+    pub(crate) fn is_won(&self, own: &PreVoteResponse) -> bool {
+        let granted = self.responses.iter().chain([own]).filter(|it| it.granted);
+        let reliable = granted.clone().filter(is_reliable).count();
+        own.granted && (reliable >= self.majority() || granted.count() == self.voters)
+    }
+
+    /// What the voter with the response `own` may have promised; `None` if too few have responded.
+    /// `are_old_votes_void` means that no candidate can still count a vote of its earlier process.
+    pub(crate) fn lost_promises(
+        &self,
+        own: &PreVoteResponse,
+        are_old_votes_void: bool,
+    ) -> Option<LostPromises> {
+        let responses = || self.responses.iter();
+        let meets_every_majority = self.intact_voters() > self.voters - self.majority();
+        let is_enough = self.responses.len() + 1 == self.voters
+            || (meets_every_majority && are_old_votes_void)
+            || self.is_formatted_majority(own);
+        let log_end = |it: &PreVoteResponse| LogEnd {
+            epoch: it.last_epoch,
+            offset: it.end_offset,
+        };
+        is_enough.then(|| LostPromises {
+            epoch: responses().map(|it| it.epoch).max().unwrap_or(0),
+            log_end: responses().map(log_end).max().unwrap_or_default(),
+            is_proven: responses().all(|it| it.epoch >= 0),
+        })
+    }
+
+    /// An operator who formats a majority of the voters declares a new cluster, as with Kafka.
+    fn is_formatted_majority(&self, own: &PreVoteResponse) -> bool {
+        let all = || self.responses.iter().chain([own]);
+        !self.has_refusal
+            && all().all(|it| it.end_offset == 0)
+            && all().filter(|it| it.was_formatted).count() >= self.majority()
+    }
+
+    /// Whether a majority takes part already, as in a cluster that was founded a moment ago.
+    pub(crate) fn has_reliable_majority(&self) -> bool {
+        self.responses.iter().filter(is_reliable).count() >= self.majority()
+    }
+
+    fn intact_voters(&self) -> usize {
+        let responses = self.responses.iter();
+        responses.filter(|it| !it.is_catching_up).count()
+    }
+
+    fn majority(&self) -> usize {
+        self.voters / 2 + 1
+    }
+
+    /// A leader with which another voter is in contact.
+    pub(crate) fn leader(&self) -> Option<i32> {
+        let mut leaders = self.responses.iter().map(|response| response.leader);
+        leaders.find(|leader| *leader >= 0)
+    }
+}
+
+fn is_reliable(response: &&PreVoteResponse) -> bool {
+    !response.is_catching_up || response.knows_lost_promises
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_log(granted: bool) -> PreVoteResponse {
+        PreVoteResponse {
+            granted,
+            end_offset: 7,
+            last_epoch: 2,
+            epoch: 3,
+            ..Default::default()
+        }
+    }
+
+    fn with_empty_disk() -> PreVoteResponse {
+        PreVoteResponse {
+            granted: true,
+            is_catching_up: true,
+            epoch: 0,
+            ..Default::default()
+        }
+    }
+
+    fn tally(voters: usize, responses: &[PreVoteResponse]) -> PreVoteTally {
+        let mut tally = PreVoteTally::new(voters);
+        responses.iter().for_each(|it| tally.add(it.clone()));
+        tally
+    }
+
+    #[test]
+    fn a_majority_wins_without_waiting_for_the_rest() {
+        assert!(tally(3, &[with_log(true)]).is_won(&with_log(true)));
+        assert!(!tally(3, &[with_log(false)]).is_won(&with_log(true)));
+    }
+
+    #[test]
+    fn an_empty_voter_that_does_not_know_its_promises_counts_only_if_all_approve() {
+        assert!(!tally(3, &[with_empty_disk()]).is_won(&with_log(true)));
+        assert!(tally(3, &[with_empty_disk(), with_empty_disk()]).is_won(&with_log(true)));
+        let informed = PreVoteResponse {
+            knows_lost_promises: true,
+            ..with_empty_disk()
+        };
+        assert!(tally(3, &[informed]).is_won(&with_log(true)));
+    }
+
+    #[test]
+    fn one_of_three_voters_learns_its_promises_only_from_both_others() {
+        let own = with_empty_disk();
+        assert_eq!(tally(3, &[with_log(false)]).lost_promises(&own, true), None);
+        let both = tally(3, &[with_log(false), with_empty_disk()]);
+        let expected = LostPromises {
+            epoch: 3,
+            log_end: LogEnd {
+                epoch: 2,
+                offset: 7,
+            },
+            is_proven: true,
+        };
+        assert_eq!(both.lost_promises(&own, false), Some(expected));
+    }
+
+    #[test]
+    fn one_of_five_voters_needs_three_intact_others() {
+        let own = with_empty_disk();
+        let intact = tally(5, &[with_log(false), with_log(false), with_log(false)]);
+        assert!(intact.lost_promises(&own, true).is_some());
+        assert_eq!(intact.lost_promises(&own, false), None);
+        let mixed = tally(5, &[with_log(false), with_log(false), with_empty_disk()]);
+        assert_eq!(mixed.lost_promises(&own, true), None);
+    }
+
+    #[test]
+    fn a_majority_of_empty_voters_founds_a_cluster_only_if_an_operator_formatted_it() {
+        let empty = with_empty_disk();
+        assert_eq!(
+            tally(3, &[with_empty_disk()]).lost_promises(&empty, true),
+            None
+        );
+        let formatted = || PreVoteResponse {
+            was_formatted: true,
+            ..with_empty_disk()
+        };
+        let mut two = tally(3, &[formatted()]);
+        assert_eq!(two.lost_promises(&empty, true), None);
+        assert!(two.lost_promises(&formatted(), false).is_some());
+        two.add_refusal();
+        assert_eq!(two.lost_promises(&formatted(), true), None);
+    }
+
+    #[test]
+    fn the_response_of_an_earlier_release_proves_nothing() {
+        let earlier = PreVoteResponse {
+            end_offset: 9,
+            ..Default::default()
+        };
+        let promises =
+            tally(3, &[earlier, with_log(false)]).lost_promises(&with_empty_disk(), true);
+        assert!(!promises.unwrap().is_proven);
+    }
+}

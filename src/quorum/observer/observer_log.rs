@@ -1,0 +1,186 @@
+//! The copy of the metadata log on a node that is no controller. Apache Kafka's controllers also
+//! send records that are not committed, so only those below the high watermark are applied.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use crate::os::clock;
+use crate::protocol::records::batch::Batch;
+use crate::quorum::fault::{Fault, IoContext};
+use crate::quorum::fetches::FETCH_BYTES_MAX;
+use crate::quorum::metadata_loader::MetadataLoader;
+use crate::quorum::raft::state_machine::write_snapshot;
+use crate::quorum::shared::Shared;
+use crate::quorum::storage::retention;
+use crate::quorum::storage::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
+use crate::quorum::storage::state_files::{LogStart, LogStartFile};
+use crate::quorum::storage::voter_history::VoterInfo;
+
+pub(crate) struct ObserverLog {
+    shared: Arc<Shared>,
+    loader: MetadataLoader,
+    bytes_since_snapshot: u64,
+    last_snapshot: Instant,
+}
+
+impl ObserverLog {
+    pub(crate) fn new(shared: Arc<Shared>, loader: MetadataLoader) -> Self {
+        shared
+            .high_watermark
+            .send_replace(loader.position().id.end_offset);
+        Self {
+            shared,
+            loader,
+            bytes_since_snapshot: 0,
+            last_snapshot: clock::now(),
+        }
+    }
+
+    /// The end offset of the log and the leader epoch of its last batch.
+    pub(super) fn end(&self) -> (i64, i32) {
+        let log = self.shared.log.lock();
+        (log.end_offset(), log.last_epoch())
+    }
+
+    /// The offset after the last record in the metadata image.
+    pub(super) fn applied_offset(&self) -> i64 {
+        self.loader.position().id.end_offset
+    }
+
+    /// Appends checked batches, and applies everything below the leader's high watermark.
+    pub(super) fn append(
+        &mut self,
+        batches: &[Batch<'_>],
+        high_watermark: i64,
+    ) -> Result<(), Fault> {
+        for batch in batches {
+            self.shared.log.lock().append(batch.bytes())?;
+        }
+        self.apply_until(high_watermark)?;
+        if !batches.is_empty() {
+            // A start accepts damage only in the last append.
+            self.shared.log.lock().sync()?;
+        }
+        self.write_snapshot_if_due()
+    }
+
+    /// Removes what the leader's log does not contain, in which `epoch` ends at `end_offset`.
+    pub(super) fn truncate(&self, epoch: i32, end_offset: i64) -> Result<(), Fault> {
+        let mut log = self.shared.log.lock();
+        let start = log.log_start().offset;
+        let own_end = log
+            .end_offset_for_epoch(epoch)
+            .map_or(start, |(_, end)| end);
+        let (offset, applied) = (own_end.min(end_offset), self.applied_offset());
+        if offset < applied || offset >= log.end_offset() {
+            return Err(Fault::Diverged { offset, applied });
+        }
+        let index = log.index_of_offset(offset);
+        log.truncate(index)
+    }
+
+    /// Replaces the log and the metadata image by a snapshot; `content` is what `file` contains.
+    pub(super) fn install(
+        &mut self,
+        id: SnapshotId,
+        file: &[u8],
+        content: &SnapshotContent,
+    ) -> Result<(), Fault> {
+        let Shared {
+            disk,
+            dir,
+            settings,
+            ..
+        } = &*self.shared;
+        let log_start = LogStart::with_offset_as_index(id.end_offset, id.epoch);
+        // After a crash, the pending log start makes the next start finish the installation.
+        let mut anchor = LogStartFile::read(*disk, dir)?;
+        anchor.pending = Some(log_start);
+        anchor.write(*disk, dir)?;
+        let path = dir.join(id.file_name());
+        disk.write_atomically(&path, file).context("write", &path)?;
+        self.shared
+            .log
+            .lock()
+            .reset(log_start, content.voter_info(&settings.voters))?;
+        anchor.current = anchor.pending.take();
+        anchor.write(*disk, dir)?;
+        self.loader.load_snapshot(id, content)?;
+        self.shared.high_watermark.send_replace(id.end_offset);
+        Ok(())
+    }
+
+    fn apply_until(&mut self, high_watermark: i64) -> Result<(), Fault> {
+        loop {
+            let log = self.shared.log.lock();
+            let from = log.index_of_offset(self.applied_offset());
+            let read = log.read(
+                from,
+                log.index_of_offset(high_watermark),
+                FETCH_BYTES_MAX as usize,
+            )?;
+            drop(log);
+            if read.is_empty() {
+                return Ok(());
+            }
+            let batches: Vec<&[u8]> = read.iter().map(|(_, bytes)| &bytes[..]).collect();
+            self.loader.replay_batches(&batches)?;
+            self.bytes_since_snapshot +=
+                batches.iter().map(|batch| batch.len() as u64).sum::<u64>();
+            self.shared
+                .high_watermark
+                .send_replace(self.applied_offset());
+        }
+    }
+
+    fn write_snapshot_if_due(&mut self) -> Result<(), Fault> {
+        let age = clock::now().saturating_duration_since(self.last_snapshot);
+        if !self
+            .shared
+            .settings
+            .is_snapshot_due(self.bytes_since_snapshot, age)
+        {
+            return Ok(());
+        }
+        let Some(image) = self.loader.image_for_snapshot() else {
+            return Ok(());
+        };
+        (self.bytes_since_snapshot, self.last_snapshot) = (0, clock::now());
+        let position = self.loader.position();
+        let header = SnapshotHeader {
+            last_timestamp: position.last_timestamp,
+            voters: self.applied_voters(),
+            metadata_version: image.features.metadata_version(),
+        };
+        write_snapshot(&self.shared, position.id, &header, &image)?;
+        self.move_log_start()?;
+        retention::delete_expired(&self.shared)
+    }
+
+    fn applied_voters(&self) -> VoterInfo {
+        let log = self.shared.log.lock();
+        let index = log.index_of_offset(self.applied_offset()).checked_sub(1);
+        log.voter_history().at(index).1.clone()
+    }
+
+    fn move_log_start(&self) -> Result<(), Fault> {
+        let Shared { disk, dir, .. } = &*self.shared;
+        let snapshots = snapshot::list(*disk, dir)?;
+        let mut log = self.shared.log.lock();
+        let first = retention::log_start_snapshot(&snapshots);
+        let Some(id) = first.filter(|id| id.end_offset > log.log_start().offset) else {
+            return Ok(());
+        };
+        let log_start = LogStart {
+            index: log.index_of_offset(id.end_offset),
+            offset: id.end_offset,
+            epoch: id.epoch,
+        };
+        LogStartFile {
+            current: Some(log_start),
+            pending: None,
+        }
+        .write(*disk, dir)?;
+        log.purge(log_start)
+    }
+}

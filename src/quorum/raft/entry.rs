@@ -1,0 +1,191 @@
+//! Entries of the Raft log, and the types with which openraft is configured.
+//!
+//! An entry is a log id and a record batch in Kafka's format. The index of an entry is the ordinal
+//! number of its batch; the Raft term is the leader epoch. On the leader a new entry has no bytes
+//! yet, or a batch without offset and epoch; the log store completes the batch when it appends the
+//! entry. Replication and replay always see complete batches.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+use openraft::entry::{FromAppData, RaftEntry, RaftPayload};
+use openraft::impls::OneshotResponder;
+use openraft::{CommittedLeaderId, LogId, Membership, RaftLogId, RaftTypeConfig};
+
+use super::runtime::RaftRuntime;
+use crate::base::{NodeId, Uuid};
+use crate::protocol::records::control::VoterEndpoint;
+use crate::quorum::storage::snapshot::SnapshotId;
+
+/// The type parameters for openraft.
+#[derive(Debug, Clone, Copy, Default, Eq, PartialEq, Ord, PartialOrd)]
+pub(crate) struct RaftTypes;
+
+impl RaftTypeConfig for RaftTypes {
+    type D = Proposal;
+    type R = ();
+    type NodeId = i32;
+    type Node = Member;
+    type Entry = Entry;
+    type SnapshotData = SnapshotId;
+    type AsyncRuntime = RaftRuntime;
+    type Responder = OneshotResponder<Self>;
+}
+
+pub(crate) type Members = Membership<i32, Member>;
+pub(crate) type EntryId = LogId<i32>;
+pub(crate) type StorageError = openraft::StorageError<i32>;
+
+/// The directory id and the listeners of a voter or learner (KIP-853).
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub(crate) struct Member {
+    pub(crate) directory: Uuid,
+    pub(crate) endpoints: Vec<VoterEndpoint>,
+}
+
+impl Member {
+    pub(crate) fn new(directory: Uuid, endpoints: Vec<VoterEndpoint>) -> Self {
+        Self {
+            directory,
+            endpoints,
+        }
+    }
+}
+
+/// A batch that the leader of `epoch` proposes to append at `base_offset`.
+#[derive(Debug)]
+pub(crate) struct Proposal {
+    pub(crate) epoch: i32,
+    pub(crate) base_offset: i64,
+    pub(crate) batch: Vec<u8>,
+    pub(crate) stale: StaleFlag,
+}
+
+/// A flag that the log store sets when it replaces a proposed batch with a no-op, because the batch
+/// came from an earlier leadership of this node and its offsets no longer fit the log.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct StaleFlag(Arc<AtomicBool>);
+
+impl StaleFlag {
+    pub(crate) fn set(&self) {
+        self.0.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn is_set(&self) -> bool {
+        self.0.load(Ordering::Acquire)
+    }
+}
+
+/// One Raft entry: a log id and a record batch, or what is needed to create the batch.
+pub(crate) struct Entry {
+    pub(crate) id: EntryId,
+    pub(crate) content: EntryContent,
+}
+
+/// The content of a Raft entry.
+#[derive(Debug)]
+pub(crate) enum EntryContent {
+    /// A new leader starts its epoch; the log store creates the LeaderChange batch.
+    Blank,
+    /// The voters change; the log store creates the batch that lists them.
+    Membership(Members),
+    /// A batch that the controller proposed, still without offset and epoch.
+    Proposed(Proposal),
+    /// A complete batch, and the voter set that its records contain, if any.
+    Stored(Bytes, Option<Members>),
+}
+
+impl Entry {
+    /// The complete batch of an entry that is or was in a log.
+    pub(crate) fn stored_batch(&self) -> Option<&[u8]> {
+        let EntryContent::Stored(bytes, _) = &self.content else {
+            return None;
+        };
+        Some(bytes)
+    }
+}
+
+impl RaftLogId<i32> for Entry {
+    fn get_log_id(&self) -> &EntryId {
+        &self.id
+    }
+
+    fn set_log_id(&mut self, id: &EntryId) {
+        self.id = *id;
+    }
+}
+
+impl RaftPayload<i32, Member> for Entry {
+    fn is_blank(&self) -> bool {
+        matches!(self.content, EntryContent::Blank)
+    }
+
+    fn get_membership(&self) -> Option<&Members> {
+        match &self.content {
+            EntryContent::Membership(members) | EntryContent::Stored(_, Some(members)) => {
+                Some(members)
+            }
+            EntryContent::Blank | EntryContent::Proposed(_) | EntryContent::Stored(_, None) => None,
+        }
+    }
+}
+
+impl RaftEntry<i32, Member> for Entry {
+    fn new_blank(id: EntryId) -> Self {
+        let content = EntryContent::Blank;
+        Self { id, content }
+    }
+
+    fn new_membership(id: EntryId, members: Members) -> Self {
+        let content = EntryContent::Membership(members);
+        Self { id, content }
+    }
+}
+
+impl FromAppData<Proposal> for Entry {
+    fn from_app_data(proposal: Proposal) -> Self {
+        let (id, content) = (EntryId::default(), EntryContent::Proposed(proposal));
+        Self { id, content }
+    }
+}
+
+impl fmt::Debug for Entry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl fmt::Display for Entry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let what = match &self.content {
+            EntryContent::Blank => "leader",
+            EntryContent::Membership(_) => "voters",
+            EntryContent::Proposed(_) => "proposal",
+            EntryContent::Stored(_, _) => "batch",
+        };
+        write!(f, "{} {what}", self.id)
+    }
+}
+
+/// The Raft log id of the batch with this leader epoch and index.
+pub(crate) fn log_id(epoch: i32, index: u64) -> EntryId {
+    EntryId::new(CommittedLeaderId::new(term_of(epoch), 0), index)
+}
+
+/// Converts a leader epoch to a Raft term; negative epochs (no epoch) become term 0.
+pub(crate) fn term_of(epoch: i32) -> u64 {
+    u64::from(epoch.max(0).cast_unsigned())
+}
+
+/// Converts a Raft term to a leader epoch.
+pub(crate) fn epoch_of(term: u64) -> i32 {
+    i32::try_from(term).expect("a term starts as an epoch and grows by one per election")
+}
+
+/// The membership for the voters of controller.quorum.voters.
+pub(crate) fn static_members(voters: &[NodeId]) -> Members {
+    let ids = voters.iter().map(|id| id.0).collect();
+    Members::new(vec![ids], ())
+}

@@ -1,0 +1,245 @@
+//! openraft's state machine: applies committed batches to the metadata image and writes snapshots.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use openraft::storage::RaftStateMachine;
+use openraft::{OptionalSend, RaftSnapshotBuilder, Snapshot, SnapshotMeta, StoredMembership};
+
+use super::entry::{Entry, EntryId, Member, RaftTypes, StorageError, log_id};
+use crate::metadata::image::MetadataImage;
+use crate::metadata::version::MetadataVersion;
+use crate::os::{clock, tasks};
+use crate::protocol::records::batch::Batch;
+use crate::protocol::records::control::ControlRecord;
+use crate::quorum::fault::Fault;
+use crate::quorum::metadata_loader::MetadataLoader;
+use crate::quorum::shared::{ElectedLeader, Shared};
+use crate::quorum::storage::control;
+use crate::quorum::storage::retention;
+use crate::quorum::storage::snapshot::{self, SnapshotHeader, SnapshotId};
+
+type RaftSnapshotMeta = SnapshotMeta<i32, Member>;
+type StoredMembers = StoredMembership<i32, Member>;
+
+#[derive(Debug)]
+pub(crate) struct StateMachine {
+    shared: Arc<Shared>,
+    loader: MetadataLoader,
+    applied: Option<EntryId>,
+    bytes_since_snapshot: u64,
+    last_snapshot: Instant,
+    last_cleaning: Instant,
+}
+
+impl StateMachine {
+    /// Starts with the newest snapshot if the loader has one, otherwise with an empty image.
+    pub(crate) fn new(shared: Arc<Shared>, loader: MetadataLoader) -> Self {
+        let end = loader.position().id.end_offset;
+        let before = shared.log.lock().index_and_epoch_before(end);
+        shared.high_watermark.send_replace(end);
+        Self {
+            applied: before.map(|(index, epoch)| log_id(epoch, index)),
+            shared,
+            loader,
+            bytes_since_snapshot: 0,
+            last_snapshot: clock::now(),
+            last_cleaning: clock::now(),
+        }
+    }
+
+    fn apply_entries(&mut self, entries: &[Entry]) -> Result<(), Fault> {
+        let batches: Vec<_> = entries.iter().filter_map(Entry::stored_batch).collect();
+        self.loader.replay_batches(&batches)?;
+        self.bytes_since_snapshot += batches.iter().map(|batch| batch.len() as u64).sum::<u64>();
+        self.applied = entries.last().map(|entry| entry.id).or(self.applied);
+        let end = self.loader.position().id.end_offset;
+        self.shared.record_commit(end)?;
+        if let Some(leader) = batches.into_iter().rev().find_map(leader_change_in) {
+            self.shared.applied_leader.send_replace(leader);
+        }
+        if self.is_snapshot_due() {
+            self.shared.snapshot_due.notify_one();
+        }
+        let now = clock::now();
+        if now.saturating_duration_since(self.last_cleaning) >= retention::CHECK_INTERVAL {
+            self.last_cleaning = now;
+            self.shared.cleaning_due.notify_one();
+        }
+        Ok(())
+    }
+
+    /// This is checked only after a commit, because an idle log needs no new snapshot.
+    fn is_snapshot_due(&self) -> bool {
+        let waited = clock::now().saturating_duration_since(self.last_snapshot);
+        self.shared
+            .settings
+            .is_snapshot_due(self.bytes_since_snapshot, waited)
+    }
+}
+
+/// Returns the voters as of a log id, and the id of the entry that contains them.
+fn members_at(shared: &Shared, applied: Option<EntryId>) -> StoredMembers {
+    let log = shared.log.lock();
+    let (index, info) = log.voter_history().at(applied.map(|id| id.index));
+    let id = index.and_then(|at| log.position_of(at).map(|place| log_id(place.epoch, at)));
+    StoredMembers::new(id, info.voters.clone())
+}
+
+fn leader_change_in(bytes: &[u8]) -> Option<ElectedLeader> {
+    let batch = Batch::parse(bytes).ok()?;
+    let epoch = batch.header.partition_leader_epoch;
+    let mut records = control::control_records(&batch).into_iter();
+    records.find_map(|record| {
+        let ControlRecord::LeaderChange(change) = record else {
+            return None;
+        };
+        let leader = change.leader_id;
+        Some(ElectedLeader { leader, epoch })
+    })
+}
+
+impl RaftStateMachine<RaftTypes> for StateMachine {
+    type SnapshotBuilder = SnapshotWriter;
+
+    async fn applied_state(&mut self) -> Result<(Option<EntryId>, StoredMembers), StorageError> {
+        Ok((self.applied, members_at(&self.shared, self.applied)))
+    }
+
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<()>, StorageError>
+    where
+        I: IntoIterator<Item = Entry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        let entries: Vec<Entry> = entries.into_iter().collect();
+        let applied = self.apply_entries(&entries);
+        self.shared.storage_result(applied)?;
+        Ok(vec![(); entries.len()])
+    }
+
+    async fn get_snapshot_builder(&mut self) -> SnapshotWriter {
+        self.bytes_since_snapshot = 0;
+        self.last_snapshot = clock::now();
+        let position = self.loader.position();
+        SnapshotWriter {
+            shared: Arc::clone(&self.shared),
+            image: self.loader.image_for_snapshot(),
+            id: position.id,
+            last_timestamp: position.last_timestamp,
+            applied: self.applied,
+            members: members_at(&self.shared, self.applied),
+        }
+    }
+
+    async fn begin_receiving_snapshot(&mut self) -> Result<Box<SnapshotId>, StorageError> {
+        // This is only a placeholder: a received snapshot is a synced file before openraft sees it.
+        Ok(Box::default())
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        meta: &RaftSnapshotMeta,
+        id: Box<SnapshotId>,
+    ) -> Result<(), StorageError> {
+        let Shared { disk, dir, .. } = &*self.shared;
+        let content = snapshot::read(*disk, dir, *id);
+        let loaded = content.and_then(|content| self.loader.load_snapshot(*id, &content));
+        self.shared.storage_result(loaded)?;
+        self.applied = meta.last_log_id;
+        let recorded = self.shared.record_commit(id.end_offset);
+        self.shared.storage_result(recorded)
+    }
+
+    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<RaftTypes>>, StorageError> {
+        self.shared.storage_result(newest_snapshot(&self.shared))
+    }
+}
+
+/// Returns the newest snapshot in the log directory, unless it covers no batches.
+fn newest_snapshot(shared: &Shared) -> Result<Option<Snapshot<RaftTypes>>, Fault> {
+    let newest = snapshot::list(shared.disk, &shared.dir)?.pop();
+    let Some(id) = newest.filter(|id| id.end_offset > 0) else {
+        return Ok(None);
+    };
+    let before = shared.log.lock().index_and_epoch_before(id.end_offset);
+    let last = before.map(|(index, epoch)| log_id(epoch, index));
+    Ok(Some(raft_snapshot(id, last, members_at(shared, last))))
+}
+
+pub(super) fn raft_snapshot(
+    id: SnapshotId,
+    last: Option<EntryId>,
+    members: StoredMembers,
+) -> Snapshot<RaftTypes> {
+    let meta = RaftSnapshotMeta {
+        last_log_id: last,
+        last_membership: members,
+        snapshot_id: id.file_name(),
+    };
+    let snapshot = Box::new(id);
+    Snapshot { meta, snapshot }
+}
+
+/// Writes one snapshot while the state machine continues to apply entries.
+#[derive(Debug)]
+pub(crate) struct SnapshotWriter {
+    shared: Arc<Shared>,
+    image: Option<MetadataImage>,
+    id: SnapshotId,
+    last_timestamp: i64,
+    applied: Option<EntryId>,
+    members: StoredMembers,
+}
+
+impl RaftSnapshotBuilder<RaftTypes> for SnapshotWriter {
+    async fn build_snapshot(&mut self) -> Result<Snapshot<RaftTypes>, StorageError> {
+        let snapshot = self.build().await;
+        self.shared.storage_result(snapshot)
+    }
+}
+
+impl SnapshotWriter {
+    async fn build(&mut self) -> Result<Snapshot<RaftTypes>, Fault> {
+        let Some(image) = self.image.take() else {
+            // A snapshot cannot contain an open metadata transaction. The next commit requests one
+            // again.
+            let newest = newest_snapshot(&self.shared)?;
+            let none = || raft_snapshot(SnapshotId::default(), None, self.members.clone());
+            return Ok(newest.unwrap_or_else(none));
+        };
+        let header = self.snapshot_header(image.features.metadata_version());
+        let (shared, id) = (Arc::clone(&self.shared), self.id);
+        let write = move || write_snapshot(&shared, id, &header, &image);
+        let written = tasks::spawn_blocking(write).await;
+        written.unwrap_or(Err(Fault::Ended))?;
+        Ok(raft_snapshot(id, self.applied, self.members.clone()))
+    }
+
+    fn snapshot_header(&self, metadata_version: MetadataVersion) -> SnapshotHeader {
+        let log = self.shared.log.lock();
+        let (_, voters) = log.voter_history().at(self.applied.map(|id| id.index));
+        SnapshotHeader {
+            last_timestamp: self.last_timestamp,
+            voters: voters.clone(),
+            metadata_version,
+        }
+    }
+}
+
+/// Writes a snapshot and requests the deletion of files that are no longer needed.
+pub(crate) fn write_snapshot(
+    shared: &Shared,
+    id: SnapshotId,
+    header: &SnapshotHeader,
+    image: &MetadataImage,
+) -> Result<(), Fault> {
+    let (disk, dir) = (shared.disk, &shared.dir);
+    if !disk.exists(&dir.join(id.file_name())) {
+        snapshot::write(disk, dir, id, header, &image.records(), clock::wall_ms())?;
+    }
+    shared.cleaning_due.notify_one();
+    // Start a new segment after each snapshot, so that a restart never reads batches that an older
+    // snapshot already covers.
+    shared.log.lock().roll_before_next_append();
+    Ok(())
+}

@@ -1,0 +1,297 @@
+//! The log storage for openraft: entries and the vote.
+//!
+//! - An appended entry is readable when `append` returns; the flusher runs its callback after the sync.
+//! - `save_vote` syncs the log, then writes and syncs the vote, before it returns.
+//! - After a restart, the vote of an elected leader for itself counts as uncommitted. Otherwise openraft
+//!   would lead on in the same term without a LeaderChange batch. The next election uses the next term.
+//! - Every storage error is final: it stops the quorum and with it the node.
+
+use std::fmt::Debug;
+use std::ops::{Bound, RangeBounds};
+use std::sync::Arc;
+
+use openraft::storage::{LogFlushed, RaftLogStorage};
+use openraft::{LeaderId, LogState, OptionalSend, RaftLogReader, Vote};
+
+use super::entry::{
+    Entry, EntryContent, EntryId, Proposal, RaftTypes, StorageError, epoch_of, log_id, term_of,
+};
+use crate::base::NodeId;
+use crate::os::clock;
+use crate::protocol::codec::RawTaggedFields;
+use crate::protocol::records::batch::Batch;
+use crate::quorum::fault::{Fault, IoContext};
+use crate::quorum::shared::{Shared, is_single_voter};
+use crate::quorum::storage::control;
+use crate::quorum::storage::log::MetadataLog;
+use crate::quorum::storage::state_files::{Election, LogStart, LogStartFile, QuorumState};
+
+/// The maximum size of the entries in one request to a voter, unless a single entry is larger.
+const REPLICATE_BYTES: usize = 1 << 20;
+
+#[derive(Clone, Debug)]
+pub(crate) struct LogStore {
+    shared: Arc<Shared>,
+    /// The vote from `quorum-state` at startup, with an epoch not below that of the last batch.
+    initial_election: Election,
+}
+
+impl LogStore {
+    pub(crate) fn new(shared: Arc<Shared>, initial_election: Election) -> Self {
+        Self {
+            shared,
+            initial_election,
+        }
+    }
+
+    fn read_entries(&self, from: u64, until: u64, bytes_max: usize) -> Result<Vec<Entry>, Fault> {
+        let log = self.shared.log.lock();
+        let start = from.max(log.log_start().index);
+        let batches = log.read(start, until, bytes_max)?;
+        drop(log);
+        let entries = (start..).zip(batches).map(|(index, (place, bytes))| {
+            let members = Batch::parse(&bytes).ok();
+            let members = members.and_then(|batch| control::membership_in(&batch));
+            Entry {
+                id: log_id(place.epoch, index),
+                content: EntryContent::Stored(bytes, members),
+            }
+        });
+        Ok(entries.collect())
+    }
+
+    fn append_entries(&self, entries: impl Iterator<Item = Entry>) -> Result<(), Fault> {
+        let mut log = self.shared.log.lock();
+        for entry in entries {
+            let bytes = self.complete_batch(&log, entry);
+            log.append(&bytes)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the complete batch of an entry, with its offset and leader epoch.
+    fn complete_batch(&self, log: &MetadataLog, entry: Entry) -> Vec<u8> {
+        let epoch = epoch_of(entry.id.leader_id.term);
+        let now_ms = clock::wall_ms();
+        let mut batch = match entry.content {
+            EntryContent::Stored(bytes, _) => return bytes.into(),
+            EntryContent::Blank => {
+                let leader = self.shared.settings.node_id.0;
+                let version = log.lacks_initial_voters().then(|| log.kraft_version());
+                control::leader_change_batch(leader, log.members(), version, now_ms)
+            }
+            EntryContent::Membership(members) => {
+                control::membership_batch(&members, log.kraft_version(), now_ms)
+            }
+            EntryContent::Proposed(proposal) => {
+                batch_or_no_op(proposal, epoch, log.end_offset(), now_ms)
+            }
+        };
+        control::set_offset_and_epoch(&mut batch, log.end_offset(), epoch);
+        batch
+    }
+
+    fn write_vote(&self, vote: &Vote<i32>) -> Result<(), Fault> {
+        let log = self.shared.log.lock();
+        let election = election_from_vote(vote);
+        let format = self
+            .shared
+            .settings
+            .quorum_state_format(log.kraft_version());
+        let state = QuorumState { election, format };
+        if is_single_voter(&log, self.shared.settings.node_id) {
+            // No other voter depends on the vote of a single voter. Its epoch is final once the
+            // LeaderChange batch is durable, and an older `quorum-state` never overrides the log.
+            // So the file is written after that batch, and nothing waits for it.
+            *self.shared.deferred_vote.lock() = election.leader.map(|_| state);
+            return Ok(());
+        }
+        let Shared { disk, dir, .. } = &*self.shared;
+        log.sync()?;
+        state.write(*disk, dir)
+    }
+
+    /// Makes the flusher write the deferred vote of a single voter.
+    fn write_deferred_vote(&self) {
+        let Some(state) = self.shared.deferred_vote.lock().take() else {
+            return;
+        };
+        let shared = Arc::clone(&self.shared);
+        self.shared.flusher.run_later(Box::new(move || {
+            if let Err(fault) = state.write(shared.disk, &shared.dir) {
+                shared.report_fault(fault);
+            }
+        }));
+    }
+
+    fn purge_until(&self, last_purged: EntryId) -> Result<(), Fault> {
+        let mut log = self.shared.log.lock();
+        let Shared { disk, dir, .. } = &*self.shared;
+        if last_purged.index < log.next_index() {
+            let end = log.end_offset();
+            let offset = log.end_offset_of(last_purged.index);
+            let log_start = LogStart {
+                index: last_purged.index + 1,
+                offset: offset.ok_or(Fault::Misplaced { end })?,
+                epoch: epoch_of(last_purged.leader_id.term),
+            };
+            let mut file = LogStartFile::read(*disk, dir)?;
+            file.current = Some(log_start);
+            file.write(*disk, dir)?;
+            return log.purge(log_start);
+        }
+        // openraft purges the log before it hands over the snapshot that replaces it.
+        let Some((log_start, voters)) = self.shared.pending_install.lock().take() else {
+            let start = log.end_offset();
+            return Err(Fault::NoSnapshot { start });
+        };
+        let mut file = LogStartFile {
+            current: Some(log_start),
+            pending: Some(log_start),
+        };
+        file.write(*disk, dir)?;
+        log.reset(log_start, voters)?;
+        file.pending = None;
+        file.write(*disk, dir)
+    }
+}
+
+/// Returns the proposed batch, or a no-op batch if this node's earlier leadership proposed it.
+fn batch_or_no_op(proposal: Proposal, epoch: i32, end_offset: i64, now_ms: i64) -> Vec<u8> {
+    if proposal.epoch == epoch && proposal.base_offset == end_offset {
+        return proposal.batch;
+    }
+    proposal.stale.set();
+    control::no_op_batch(RawTaggedFields::default(), now_ms)
+}
+
+impl RaftLogReader<RaftTypes> for LogStore {
+    async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + OptionalSend>(
+        &mut self,
+        range: R,
+    ) -> Result<Vec<Entry>, StorageError> {
+        let from = match range.start_bound() {
+            Bound::Included(from) => *from,
+            Bound::Excluded(before) => before + 1,
+            Bound::Unbounded => 0,
+        };
+        let until = match range.end_bound() {
+            Bound::Included(last) => last + 1,
+            Bound::Excluded(until) => *until,
+            Bound::Unbounded => u64::MAX,
+        };
+        let entries = self.read_entries(from, until, usize::MAX);
+        self.shared.storage_result(entries)
+    }
+
+    async fn limited_get_log_entries(
+        &mut self,
+        start: u64,
+        end: u64,
+    ) -> Result<Vec<Entry>, StorageError> {
+        let entries = self.read_entries(start, end, REPLICATE_BYTES);
+        self.shared.storage_result(entries)
+    }
+}
+
+impl RaftLogStorage<RaftTypes> for LogStore {
+    type LogReader = Self;
+
+    async fn get_log_state(&mut self) -> Result<LogState<RaftTypes>, StorageError> {
+        let log = self.shared.log.lock();
+        let id = |(index, epoch)| log_id(epoch, index);
+        Ok(LogState {
+            last_purged_log_id: log.purged_index_and_epoch().map(id),
+            last_log_id: log.last_index_and_epoch().map(id),
+        })
+    }
+
+    async fn get_log_reader(&mut self) -> Self {
+        self.clone()
+    }
+
+    async fn save_vote(&mut self, vote: &Vote<i32>) -> Result<(), StorageError> {
+        self.shared.storage_result(self.write_vote(vote))
+    }
+
+    async fn read_vote(&mut self) -> Result<Option<Vote<i32>>, StorageError> {
+        let node = self.shared.settings.node_id;
+        Ok(Some(restored_vote(self.initial_election, node)))
+    }
+
+    async fn append<I>(
+        &mut self,
+        entries: I,
+        callback: LogFlushed<RaftTypes>,
+    ) -> Result<(), StorageError>
+    where
+        I: IntoIterator<Item = Entry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        let appended = self.append_entries(entries.into_iter());
+        self.shared.storage_result(appended)?;
+        let file = self.shared.log.lock().newest_file();
+        let shared = Arc::clone(&self.shared);
+        let done = Box::new(move |result: std::io::Result<()>| {
+            if let Err(error) = &result {
+                let error = std::io::Error::new(error.kind(), error.to_string());
+                let synced: Result<(), Fault> = Err(error).context("sync", &shared.dir);
+                synced.unwrap_or_else(|fault| shared.report_fault(fault));
+            }
+            callback.log_io_completed(result);
+        });
+        self.shared.flusher.sync_later(file, done);
+        self.write_deferred_vote();
+        Ok(())
+    }
+
+    async fn truncate(&mut self, from: EntryId) -> Result<(), StorageError> {
+        let truncated = self.shared.log.lock().truncate(from.index);
+        self.shared.storage_result(truncated)
+    }
+
+    async fn purge(&mut self, until: EntryId) -> Result<(), StorageError> {
+        self.shared.storage_result(self.purge_until(until))
+    }
+}
+
+/// Converts openraft's vote: a committed vote names an accepted leader, an uncommitted one the
+/// candidate that this node voted for.
+pub(crate) fn election_from_vote(vote: &Vote<i32>) -> Election {
+    let candidate = vote.leader_id.voted_for.map(NodeId);
+    Election {
+        epoch: epoch_of(vote.leader_id.term),
+        leader: candidate.filter(|_| vote.committed),
+        voted_for: candidate.filter(|_| !vote.committed),
+    }
+}
+
+/// Returns the vote with which openraft starts after a restart.
+pub(crate) fn restored_vote(election: Election, node: NodeId) -> Vote<i32> {
+    let leader_id = LeaderId {
+        term: term_of(election.epoch),
+        voted_for: election.leader.or(election.voted_for).map(|id| id.0),
+    };
+    Vote {
+        leader_id,
+        committed: election.leader.is_some_and(|leader| leader != node),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_vote_survives_a_restart_except_this_nodes_own_leadership() {
+        for (node, committed) in [(2, true), (2, false)] {
+            let mut vote = Vote::new(7, node);
+            vote.committed = committed;
+            assert_eq!(restored_vote(election_from_vote(&vote), NodeId(1)), vote);
+        }
+        let own = restored_vote(election_from_vote(&Vote::new_committed(7, 1)), NodeId(1));
+        assert_eq!(own, Vote::new(7, 1));
+        let vote = restored_vote(Election::in_epoch(7), NodeId(1));
+        assert_eq!((vote.leader_id.term, vote.leader_id.voted_for), (7, None));
+    }
+}

@@ -1,0 +1,311 @@
+//! openraft's network: the appends, snapshots and vote requests for one other voter.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use openraft::error::{Fatal, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
+};
+use openraft::{OptionalSend, Snapshot, Vote};
+use tokio::sync::watch;
+
+use super::entry::{Entry, EntryId, Member, RaftTypes};
+use crate::base::{NodeId, Uuid};
+use crate::os::{clock, tasks};
+use crate::protocol::codec::Field;
+use crate::protocol::records::checksum::crc32c;
+use crate::quorum::rpc::fragments::FragmentSize;
+use crate::quorum::rpc::peers::{Peers, RequestError, decode_response};
+use crate::quorum::rpc::wire::{
+    AppendBatchesRequest, AppendBatchesResponse, FragmentRequest, FragmentResponse,
+    GrantVoteRequest, GrantVoteResponse, InstallSnapshotRequest, LogPosition, RequestHeader,
+    VoteState, VoterRequest,
+};
+
+/// The longest delay between two attempts to replicate to a voter that does not respond.
+const RETRY_DELAY_MAX: Duration = Duration::from_millis(500);
+
+impl From<RequestError> for Unreachable {
+    fn from(error: RequestError) -> Self {
+        Self::new(&error)
+    }
+}
+
+impl RaftNetworkFactory<RaftTypes> for Peers {
+    type Network = VoterClient;
+
+    async fn new_client(&mut self, target: i32, _node: &Member) -> VoterClient {
+        let (peers, voter) = (self.clone(), NodeId(target));
+        VoterClient {
+            returns: peers.returns.subscribe(),
+            retry_delay: Duration::ZERO,
+            directory: peers.recent_directory(voter),
+            acknowledged_offset: 0,
+            accepts_fragments: None,
+            fragment_size: FragmentSize::default(),
+            peers,
+            voter,
+        }
+    }
+}
+
+/// The client for requests to one other voter, for one election or one leadership.
+pub(crate) struct VoterClient {
+    peers: Peers,
+    voter: NodeId,
+    /// The delay before the next append, which grows with each failed one.
+    retry_delay: Duration,
+    returns: watch::Receiver<()>,
+    /// The directory in the last response. With this and `acknowledged_offset`, a voter notices that
+    /// it has started with an older disk.
+    directory: Uuid,
+    acknowledged_offset: i64,
+    /// `None` unless the last request had a response. Earlier releases accept no fragments.
+    accepts_fragments: Option<bool>,
+    fragment_size: FragmentSize,
+}
+
+impl VoterClient {
+    fn log_position(&self, id: Option<EntryId>) -> LogPosition {
+        LogPosition::new(id, &self.peers.shared.log.lock())
+    }
+
+    fn cluster_id(&self) -> String {
+        self.peers.shared.settings.cluster_id.clone()
+    }
+
+    fn header(&self) -> RequestHeader {
+        self.peers.header(self.voter, self.directory)
+    }
+
+    /// An append without batches and log positions.
+    fn heartbeat(&self, vote: &Vote<i32>) -> AppendBatchesRequest {
+        AppendBatchesRequest {
+            cluster_id: self.cluster_id(),
+            vote: vote.into(),
+            header: self.header(),
+            acknowledged_offset: self.acknowledged_offset,
+            ..AppendBatchesRequest::default()
+        }
+    }
+
+    /// Checks that the voter responds before a large request is read or sent. Returns the voter's
+    /// vote if that ends this leadership.
+    async fn probe(&mut self, vote: &Vote<i32>) -> Result<Option<Vote<i32>>, RequestError> {
+        let response = self.append(self.heartbeat(vote)).await?;
+        Ok(match response.to_raft() {
+            AppendEntriesResponse::HigherVote(higher) => Some(higher),
+            AppendEntriesResponse::Success
+            | AppendEntriesResponse::PartialSuccess(_)
+            | AppendEntriesResponse::Conflict => None,
+        })
+    }
+
+    async fn append(
+        &mut self,
+        request: AppendBatchesRequest,
+    ) -> Result<AppendBatchesResponse, RequestError> {
+        if !self.retry_delay.is_zero() {
+            let _ = tokio::time::timeout(self.retry_delay, self.returns.changed()).await;
+        }
+        let (peers, voter, vote) = (self.peers.clone(), self.voter, request.vote.clone());
+        let check = |response: &AppendBatchesResponse| match response.checks_receiver {
+            true => Ok(()),
+            false => peers.check_unique(voter, response.directory),
+        };
+        let response = self
+            .send(&vote, VoterRequest::Append(request), check)
+            .await?;
+        self.peers.record_directory(voter, response.directory);
+        self.directory = response.directory;
+        self.accepts_fragments = Some(response.checks_receiver);
+        Ok(response)
+    }
+
+    /// Sends a request of the leader, in fragments if it is large.
+    async fn send<T: Field>(
+        &mut self,
+        vote: &VoteState,
+        request: VoterRequest,
+        check: impl FnOnce(&T) -> Result<(), RequestError>,
+    ) -> Result<T, RequestError> {
+        let message = request.encode();
+        drop(request);
+        let size = message.len();
+        let response = if self.accepts_fragments == Some(true) && size > self.fragment_size.bytes()
+        {
+            let response = self.send_fragments(vote, message).await;
+            response.and_then(|bytes| decode_response(&bytes))
+        } else {
+            self.peers.send(self.voter, message, size, check).await
+        };
+        if response.is_ok() {
+            self.retry_delay = Duration::ZERO;
+        } else {
+            let step = self.peers.shared.settings.timeouts.retry_backoff;
+            self.retry_delay = (self.retry_delay * 2 + step).min(RETRY_DELAY_MAX);
+            self.accepts_fragments = None;
+            self.fragment_size.shrink();
+        }
+        response
+    }
+
+    async fn send_fragments(
+        &mut self,
+        vote: &VoteState,
+        message: Bytes,
+    ) -> Result<Bytes, RequestError> {
+        let shared = Arc::clone(&self.peers.shared);
+        let timeouts = shared.settings.timeouts;
+        let wire_number = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
+        let (size, checksum, mut position) = (message.len(), crc32c(&message), 0);
+        while shared.leadership.borrow().epoch.0 <= vote.epoch {
+            let end = size.min(position + self.fragment_size.bytes());
+            let fragment = VoterRequest::Fragment(FragmentRequest {
+                cluster_id: self.cluster_id(),
+                vote: vote.clone(),
+                header: self.header(),
+                size: wire_number(size),
+                checksum: checksum.into(),
+                position: wire_number(position),
+                bytes: message.slice(position..end),
+            });
+            let (began, work_bytes) = (clock::now(), if end == size { size } else { 0 });
+            let sent = self
+                .peers
+                .send(self.voter, fragment.encode(), work_bytes, |_| Ok(()));
+            let response: FragmentResponse = sent.await?;
+            if !response.response.is_empty() {
+                return Ok(response.response);
+            }
+            let elapsed = clock::now().saturating_duration_since(began);
+            self.fragment_size
+                .adapt(elapsed, timeouts.request.min(timeouts.fetch));
+            position = usize::try_from(response.received)
+                .ok()
+                .filter(|next| *next != position && *next < size)
+                .ok_or_else(|| RequestError::failed("the voter does not store a fragment"))?;
+        }
+        Err(RequestError::failed("this node no longer leads"))
+    }
+
+    fn record_response(&mut self, response: &AppendBatchesResponse, last_entry: Option<EntryId>) {
+        self.peers
+            .record_way_back(self.voter, !response.cannot_reach_leader);
+        if response.to_raft() != AppendEntriesResponse::Success {
+            self.acknowledged_offset = 0;
+            return;
+        }
+        self.acknowledged_offset = self.log_position(last_entry).end_offset.max(0);
+        let newest = self.peers.shared.log.lock().last_index_and_epoch();
+        let has_whole_log = last_entry.map(|id| id.index) >= newest.map(|(index, _)| index);
+        self.peers.record_append(self.voter, has_whole_log);
+    }
+
+    async fn send_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<RaftTypes>,
+    ) -> Result<AppendEntriesResponse<i32>, RequestError> {
+        let batches: Vec<_> = rpc.entries.iter().filter_map(Entry::stored_batch).collect();
+        let size: usize = batches.iter().map(|batch| batch.len()).sum();
+        if self.accepts_fragments.is_none()
+            && size > self.fragment_size.bytes()
+            && let Some(higher) = self.probe(&rpc.vote).await?
+        {
+            return Ok(AppendEntriesResponse::HigherVote(higher));
+        }
+        let checksum_of = |id: EntryId| {
+            let log = self.peers.shared.log.lock();
+            log.position_of(id.index).map(|it| it.checksum.into())
+        };
+        let request = AppendBatchesRequest {
+            before: self.log_position(rpc.prev_log_id),
+            before_checksum: rpc.prev_log_id.and_then(checksum_of).unwrap_or(-1),
+            committed: self.log_position(rpc.leader_commit),
+            batches: batches.concat().into(),
+            ..self.heartbeat(&rpc.vote)
+        };
+        let response = self.append(request).await?;
+        let last_entry = rpc.entries.last().map(|entry| entry.id).or(rpc.prev_log_id);
+        self.record_response(&response, last_entry);
+        Ok(response.to_raft())
+    }
+
+    /// Returns the vote of the voter after it has received the snapshot.
+    async fn send_snapshot(
+        &mut self,
+        vote: Vote<i32>,
+        snapshot: Snapshot<RaftTypes>,
+    ) -> Result<Vote<i32>, RequestError> {
+        if let Some(higher) = self.probe(&vote).await? {
+            return Ok(higher);
+        }
+        let disk = self.peers.shared.disk;
+        let path = self.peers.shared.dir.join(snapshot.snapshot.file_name());
+        let file = tasks::spawn_blocking(move || disk.read(&path)).await;
+        let file = file.map_err(RequestError::failed)?;
+        let mut last = self.log_position(snapshot.meta.last_log_id);
+        last.end_offset = snapshot.snapshot.end_offset;
+        let vote = VoteState::from(&vote);
+        let request = VoterRequest::Install(InstallSnapshotRequest {
+            cluster_id: self.cluster_id(),
+            vote: vote.clone(),
+            last,
+            file: file.map_err(RequestError::failed)?.into(),
+            header: self.header(),
+        });
+        let response: VoteState = self.send(&vote, request, |_| Ok(())).await?;
+        Ok(response.to_raft_vote())
+    }
+}
+
+impl RaftNetwork<RaftTypes> for VoterClient {
+    fn backoff(&self) -> Backoff {
+        Backoff::new(std::iter::repeat(
+            self.peers.shared.settings.timeouts.retry_backoff,
+        ))
+    }
+
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<RaftTypes>,
+        _option: RPCOption,
+    ) -> Result<AppendEntriesResponse<i32>, RPCError<i32, Member, RaftError<i32>>> {
+        Ok(self.send_entries(rpc).await.map_err(Unreachable::from)?)
+    }
+
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<i32>,
+        _option: RPCOption,
+    ) -> Result<VoteResponse<i32>, RPCError<i32, Member, RaftError<i32>>> {
+        let request = VoterRequest::Vote(GrantVoteRequest {
+            cluster_id: self.cluster_id(),
+            vote: (&rpc.vote).into(),
+            last: self.log_position(rpc.last_log_id),
+            header: self.header(),
+        });
+        let sent = self.peers.send(self.voter, request.encode(), 0, |_| Ok(()));
+        let response: GrantVoteResponse = sent.await.map_err(Unreachable::from)?;
+        Ok(response.to_raft())
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote<i32>,
+        snapshot: Snapshot<RaftTypes>,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse<i32>, StreamingError<RaftTypes, Fatal<i32>>> {
+        tokio::select! {
+            biased;
+            closed = cancel => Err(closed.into()),
+            vote = self.send_snapshot(vote, snapshot) => {
+                Ok(SnapshotResponse::new(vote.map_err(Unreachable::from)?))
+            }
+        }
+    }
+}

@@ -1,0 +1,453 @@
+//! Checks and executes the requests of other voters, one after the other on the quorum's thread.
+//! openraft and the log store trust their input, so nothing reaches them unchecked.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
+use openraft::{Raft, Snapshot, StoredMembership, Vote};
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, oneshot, watch};
+use tracing::{info, warn};
+
+use super::elections::Elections;
+use super::entry::{Entry, EntryContent, RaftTypes, log_id};
+use super::state_machine::raft_snapshot;
+use crate::base::NodeId;
+use crate::quorum::driver::consensus_fault;
+use crate::quorum::election::pre_vote::LogEnd;
+use crate::quorum::fault::{Fault, IoContext};
+use crate::quorum::rpc::fragments::{Reassembled, Reassembly};
+use crate::quorum::rpc::peers::Peers;
+use crate::quorum::rpc::rejection::{RejectedRequest, RejectionLog};
+use crate::quorum::rpc::wire::{
+    self, AppendBatchesRequest, AppendBatchesResponse, FragmentRequest, FragmentResponse,
+    GrantVoteRequest, GrantVoteResponse, InstallSnapshotRequest, RequestHeader, VoteState,
+    VoterRequest,
+};
+use crate::quorum::shared::Shared;
+use crate::quorum::storage::control;
+use crate::quorum::storage::received::check_batches;
+use crate::quorum::storage::snapshot::{self, SnapshotId};
+use crate::quorum::storage::state_files::{LogStart, LogStartFile};
+
+/// A request on its way to the quorum's thread.
+pub(crate) struct QueuedRequest {
+    pub(crate) message: Bytes,
+    pub(crate) peer: SocketAddr,
+    /// A channel that closes together with the connection of the request.
+    pub(crate) connection: watch::Receiver<()>,
+    pub(crate) response: oneshot::Sender<Result<Bytes, RejectedRequest>>,
+}
+
+pub(crate) struct VoterRequests<'a> {
+    pub(crate) raft: &'a Raft<RaftTypes>,
+    pub(crate) shared: &'a Arc<Shared>,
+    pub(crate) peers: &'a Peers,
+    pub(crate) elections: &'a Elections,
+    pub(crate) fragments: Mutex<Reassembly>,
+}
+
+impl VoterRequests<'_> {
+    pub(crate) async fn serve(&self, mut queue: mpsc::Receiver<QueuedRequest>) {
+        let mut rejections = RejectionLog::default();
+        while let Some(request) = queue.recv().await {
+            let response = self.execute(&request.message, request.connection).await;
+            if let Err(rejection) = &response {
+                rejections.log(request.peer, rejection);
+            }
+            // Sending fails if the connection has ended meanwhile.
+            let _ = request.response.send(response);
+        }
+    }
+
+    async fn execute(
+        &self,
+        message: &[u8],
+        connection: watch::Receiver<()>,
+    ) -> Result<Bytes, RejectedRequest> {
+        match self.decode_and_check(message)? {
+            VoterRequest::Append(append) => self.append(append, connection).await,
+            VoterRequest::Vote(vote) => self.vote(&vote).await,
+            VoterRequest::Install(install) => self.install(&install).await,
+            VoterRequest::Fragment(fragment) => self.add_fragment(&fragment, connection).await,
+            VoterRequest::PreVote(probe) if probe.is_probe => {
+                Ok(wire::encode_response(&self.elections.own_response()))
+            }
+            VoterRequest::PreVote(pre_vote) => {
+                // The sender has no leader. If this voter leads, it contacts the sender at once.
+                self.peers.voter_returned();
+                self.raft
+                    .trigger()
+                    .heartbeat()
+                    .await
+                    .map_err(consensus_fault)?;
+                Ok(wire::encode_response(&self.elections.respond(&pre_vote)))
+            }
+        }
+    }
+
+    fn decode_and_check(&self, message: &[u8]) -> Result<VoterRequest, RejectedRequest> {
+        let request = VoterRequest::decode(message)?;
+        self.check_parties(&request)?;
+        self.check_origin(&request)?;
+        if !request.has_possible_numbers() {
+            return Err(RejectedRequest::Invalid(
+                "its epochs and offsets contradict each other",
+            ));
+        }
+        let log = self.shared.log.lock();
+        let mut positions = request.log_positions().into_iter();
+        if let Some(position) = positions.find(|position| !position.is_consistent_with(&log)) {
+            return Err(RejectedRequest::Offsets {
+                index: position.index,
+                theirs: position.end_offset,
+            });
+        }
+        Ok(request)
+    }
+
+    fn check_origin(&self, request: &VoterRequest) -> Result<(), RejectedRequest> {
+        let origin = request.header().log_origin();
+        let mut state = self.shared.voter_state.lock();
+        if origin.conflicts_with(state.origin()) {
+            return Err(RejectedRequest::Origin);
+        }
+        // An empty voter knows no origin, and needs the responses to its pre-votes.
+        if state.is_given_up(origin) && !matches!(request, VoterRequest::PreVote(_)) {
+            return Err(RejectedRequest::Rebuilt);
+        }
+        Ok(state.origin_seen(origin)?)
+    }
+
+    /// Checks that the request is meant for this voter, and comes from another one of its quorum.
+    fn check_parties(&self, request: &VoterRequest) -> Result<(), RejectedRequest> {
+        let (theirs, ours) = (request.cluster_id(), &self.shared.settings.cluster_id);
+        if theirs != ours {
+            let (theirs, ours) = (theirs.chars().take(64).collect(), ours.clone());
+            return Err(RejectedRequest::Cluster { theirs, ours });
+        }
+        let (header, actual) = (request.header(), self.shared.settings.node_id.0);
+        let ours = self.shared.voter_ids();
+        // Earlier releases send no header.
+        if *header != RequestHeader::default() {
+            if header.receiver != actual {
+                let meant = header.receiver;
+                return Err(RejectedRequest::Receiver { meant, actual });
+            }
+            // Voters in the log may have changed, and the leader then sends the newer ones.
+            let log = self.shared.log.lock();
+            let are_in_log = log.voter_history().newest().from_records && log.end_offset() > 0;
+            if header.voters != ours && !are_in_log {
+                let theirs = header.voters.iter().copied().take(64).collect();
+                return Err(RejectedRequest::Voters { theirs, ours });
+            }
+        }
+        match request.sender() != actual && ours.contains(&request.sender()) {
+            true => Ok(()),
+            false => Err(RejectedRequest::NotVoter(request.sender())),
+        }
+    }
+
+    /// Returns the epoch that makes a leader obsolete although openraft does not know it: this voter
+    /// may have voted in it before it lost its disk.
+    fn check_leader(&self, vote: &VoteState) -> Result<Option<Vote<i32>>, RejectedRequest> {
+        let state = self.shared.voter_state.lock();
+        if state.is_passive() {
+            return Err(RejectedRequest::Passive);
+        }
+        let epoch = state.lost_promises().map_or(0, |promises| promises.epoch);
+        let newer = VoteState {
+            epoch,
+            ..VoteState::default()
+        };
+        Ok((vote.epoch < epoch).then(|| newer.to_raft_vote()))
+    }
+
+    /// Treats this voter like an empty one if the leader has seen it with another or a newer disk.
+    fn detect_older_disk(&self, request: &AppendBatchesRequest) -> Result<(), Fault> {
+        let is_older = request.header.excludes(self.shared.settings.directory_id.0)
+            || request.acknowledged_offset > self.shared.log.lock().end_offset();
+        let is_current = request.vote.epoch >= self.elections.epoch();
+        let mut state = self.shared.voter_state.lock();
+        if is_older && is_current && !state.is_catching_up() {
+            warn!(
+                dir = %self.shared.dir.display(),
+                "this controller has acknowledged records that are not in this metadata log: the \
+                 disk is an older one or a restored copy; it does not count until it has caught up"
+            );
+            state.start_catching_up()?;
+            self.elections.forget_leader();
+        }
+        Ok(())
+    }
+
+    async fn append(
+        &self,
+        request: AppendBatchesRequest,
+        connection: watch::Receiver<()>,
+    ) -> Result<Bytes, RejectedRequest> {
+        self.detect_older_disk(&request)?;
+        let response = match self.check_leader(&request.vote)? {
+            Some(newer) => AppendEntriesResponse::HigherVote(newer),
+            None => self.append_entries(&request).await?,
+        };
+        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+            self.elections
+                .leader_seen(NodeId(request.vote.leader), connection);
+        }
+        let leader = self.peers.activity(NodeId(request.vote.leader));
+        let response = AppendBatchesResponse {
+            cannot_reach_leader: leader.failure.is_some(),
+            directory: self.shared.settings.directory_id.0,
+            checks_receiver: true,
+            ..AppendBatchesResponse::new(&response, &self.shared.log.lock())
+        };
+        Ok(wire::encode_response(&response))
+    }
+
+    async fn append_entries(
+        &self,
+        request: &AppendBatchesRequest,
+    ) -> Result<AppendEntriesResponse<i32>, RejectedRequest> {
+        let append = AppendEntriesRequest::<RaftTypes> {
+            vote: request.vote.to_raft_vote(),
+            prev_log_id: request.before.entry_id(),
+            entries: self.checked_entries(request)?,
+            leader_commit: request.committed.entry_id(),
+        };
+        let last = append.entries.last().map(|entry| entry.id);
+        let last = last.or(append.prev_log_id);
+        // A new leader learns what its predecessors have committed only with its own first commit.
+        let has_all_committed = append.leader_commit.is_some()
+            && request.committed.epoch == request.vote.epoch
+            && last >= append.leader_commit;
+        let response = self.raft.append_entries(append).await;
+        let response = response.map_err(consensus_fault)?;
+        if response == AppendEntriesResponse::Success && last.is_some() {
+            if !request.batches.is_empty() {
+                // The leader has given up any other transfer. It sends heartbeats during one.
+                *self.fragments.lock() = Reassembly::default();
+            }
+            self.adopt_origin(&request.header)?;
+            if has_all_committed {
+                self.shared.voter_state.lock().caught_up()?;
+            }
+        }
+        Ok(response)
+    }
+
+    /// Takes over the origin of a leader whose log this voter now shares.
+    fn adopt_origin(&self, header: &RequestHeader) -> Result<(), Fault> {
+        let mut state = self.shared.voter_state.lock();
+        let origin = header.log_origin();
+        if origin.rebuilds > state.origin().rebuilds && state.origin().is_known() {
+            warn!("the quorum was rebuilt; its metadata has replaced that of this controller");
+        }
+        match origin.is_known() {
+            true => state.set_origin(origin),
+            false => Ok(()),
+        }
+    }
+
+    fn checked_entries(
+        &self,
+        request: &AppendBatchesRequest,
+    ) -> Result<Vec<Entry>, RejectedRequest> {
+        let before = &request.before;
+        let (first, offset) = before
+            .entry_id()
+            .map_or((0, 0), |id| (id.index + 1, before.end_offset));
+        let batches = check_batches(
+            &request.batches,
+            offset,
+            before.epoch.max(0)..=request.vote.epoch,
+        );
+        let (batches, rest) = batches.map_err(RejectedRequest::Invalid)?;
+        if !rest.is_empty() {
+            return Err(RejectedRequest::Invalid("the last batch is incomplete"));
+        }
+        if let Some(id) = before.entry_id() {
+            let theirs = LogEnd {
+                epoch: before.epoch,
+                offset,
+            };
+            let checksum = request.before_checksum.try_into().ok();
+            self.check_batch(&request.vote, id.index, theirs, checksum)?;
+        }
+        let entries = (first..).zip(batches).map(|(index, batch)| {
+            let theirs = LogEnd {
+                epoch: batch.header.partition_leader_epoch,
+                offset: batch.header.next_offset(),
+            };
+            self.check_batch(&request.vote, index, theirs, Some(batch.header.crc))?;
+            let bytes = request.batches.slice_ref(batch.bytes());
+            Ok(Entry {
+                id: log_id(theirs.epoch, index),
+                content: EntryContent::Stored(bytes, control::membership_in(&batch)),
+            })
+        });
+        entries.collect()
+    }
+
+    /// Compares a batch of the leader with the one at the same Raft index in this log. Within one
+    /// quorum, batches of one epoch are equal, and a committed batch is never replaced.
+    fn check_batch(
+        &self,
+        leader: &VoteState,
+        index: u64,
+        theirs: LogEnd,
+        checksum: Option<u32>,
+    ) -> Result<(), RejectedRequest> {
+        let Some(own) = self.shared.log.lock().position_of(index).copied() else {
+            return Ok(());
+        };
+        let contradicts = if own.epoch == theirs.epoch {
+            (theirs.offset >= 0 && own.last_offset + 1 != theirs.offset)
+                || checksum.is_some_and(|checksum| checksum != own.checksum)
+        } else {
+            let committed = self.shared.voter_state.lock().committed_offset();
+            let committed = committed.max(*self.shared.high_watermark.borrow());
+            // openraft refuses the request of an earlier leader by its epoch.
+            leader.epoch >= self.elections.epoch() && own.last_offset < committed
+        };
+        match contradicts {
+            true => Err(RejectedRequest::Diverged),
+            false => Ok(()),
+        }
+    }
+
+    async fn vote(&self, request: &GrantVoteRequest) -> Result<Bytes, RejectedRequest> {
+        self.check_candidate(request)?;
+        let vote = VoteRequest::new(request.vote.to_raft_vote(), request.last.entry_id());
+        let response = self.raft.vote(vote).await.map_err(consensus_fault)?;
+        if response.vote_granted {
+            self.elections.vote_granted();
+        }
+        let response = GrantVoteResponse::new(&response, &self.shared.log.lock());
+        Ok(wire::encode_response(&response))
+    }
+
+    /// Holds this voter to what it may have promised before it lost its disk.
+    fn check_candidate(&self, request: &GrantVoteRequest) -> Result<(), RejectedRequest> {
+        if request.header.excludes(self.shared.settings.directory_id.0) {
+            return Err(RejectedRequest::Directory);
+        }
+        let candidate = LogEnd {
+            epoch: request.last.epoch.max(0),
+            offset: request.last.end_offset.max(0),
+        };
+        let state = self.shared.voter_state.lock();
+        if state.is_passive() {
+            return Err(RejectedRequest::Passive);
+        }
+        let promises = state.lost_promises();
+        let may_have_voted = promises.is_some_and(|it| request.vote.epoch <= it.epoch);
+        match state.may_elect(candidate) && !may_have_voted {
+            true => Ok(()),
+            false => Err(RejectedRequest::Candidate),
+        }
+    }
+
+    async fn add_fragment(
+        &self,
+        fragment: &FragmentRequest,
+        connection: watch::Receiver<()>,
+    ) -> Result<Bytes, RejectedRequest> {
+        let vote = &fragment.vote;
+        // The sender then probes this voter, and learns of the newer epoch.
+        if self.check_leader(vote)?.is_some() || vote.epoch < self.elections.epoch() {
+            return Err(RejectedRequest::Invalid(
+                "the epoch of its sender has ended",
+            ));
+        }
+        self.elections
+            .leader_seen(NodeId(vote.leader), connection.clone());
+        let mut response = FragmentResponse::default();
+        let reassembled = self.fragments.lock().add(fragment);
+        match reassembled {
+            Reassembled::Incomplete(received) => {
+                response.received = received.try_into().unwrap_or(i64::MAX);
+            }
+            Reassembled::Corrupt => {
+                return Err(RejectedRequest::Invalid("its checksum is wrong"));
+            }
+            Reassembled::Whole(message) => {
+                let request = self.decode_and_check(&message)?;
+                drop(message);
+                response.response = match request {
+                    VoterRequest::Append(append) => self.append(append, connection).await?,
+                    VoterRequest::Install(install) => self.install(&install).await?,
+                    VoterRequest::Vote(_)
+                    | VoterRequest::PreVote(_)
+                    | VoterRequest::Fragment(_) => {
+                        return Err(RejectedRequest::Invalid("it is never sent in fragments"));
+                    }
+                };
+            }
+        }
+        Ok(wire::encode_response(&response))
+    }
+
+    async fn install(&self, request: &InstallSnapshotRequest) -> Result<Bytes, RejectedRequest> {
+        // A snapshot that openraft refuses must not remain beside a log that ends before it.
+        let own_vote = self.raft.with_raft_state(|state| *state.vote_ref()).await;
+        let own_vote = own_vote.map_err(consensus_fault)?;
+        let own_vote = VoteState::from(&self.check_leader(&request.vote)?.unwrap_or(own_vote));
+        if request.vote.epoch < own_vote.epoch {
+            return Ok(wire::encode_response(&own_vote));
+        }
+        let last = &request.last;
+        let end = LogEnd {
+            epoch: last.epoch,
+            offset: last.end_offset,
+        };
+        self.check_batch(&request.vote, last.index.cast_unsigned(), end, None)?;
+        let snapshot = save_received_snapshot(self.shared, request)?;
+        info!(
+            end_offset = last.end_offset,
+            "loading a metadata snapshot from the leader"
+        );
+        let response = self
+            .raft
+            .install_full_snapshot(request.vote.to_raft_vote(), snapshot)
+            .await;
+        let response = response.map_err(consensus_fault)?;
+        self.adopt_origin(&request.header)?;
+        Ok(wire::encode_response(&VoteState::from(&response.vote)))
+    }
+}
+
+/// Saves a received snapshot and the new log start. Both are saved before openraft sees the
+/// snapshot, because openraft purges the log before it hands over the snapshot.
+pub(crate) fn save_received_snapshot(
+    shared: &Shared,
+    install: &InstallSnapshotRequest,
+) -> Result<Snapshot<RaftTypes>, Fault> {
+    let Shared { disk, dir, .. } = shared;
+    let id = SnapshotId {
+        end_offset: install.last.end_offset,
+        epoch: install.last.epoch,
+    };
+    let log_start = LogStart {
+        index: install.last.index.max(0).cast_unsigned() + 1,
+        offset: id.end_offset,
+        epoch: id.epoch,
+    };
+    let path = dir.join(id.file_name());
+    let content = match snapshot::parse(&install.file) {
+        Ok(content) => content,
+        Err(reason) => return Err(Fault::Snapshot { path, reason }),
+    };
+    let mut file = LogStartFile::read(*disk, dir)?;
+    file.pending = Some(log_start);
+    file.write(*disk, dir)?;
+    let written = disk.write_atomically(&path, &install.file);
+    written.context("write", &path)?;
+    let voters = content.voter_info(&shared.settings.voters);
+    let last = install.last.entry_id();
+    let members = StoredMembership::new(last, voters.voters.clone());
+    *shared.pending_install.lock() = Some((log_start, voters));
+    Ok(raft_snapshot(id, last, members))
+}

@@ -1,0 +1,174 @@
+//! Reads one copy of the metadata log without changing it, for an operator who must choose among
+//! several. A damaged copy is read as far as it is intact.
+
+use std::collections::HashMap;
+use std::path::Path;
+
+use crate::base::NodeId;
+use crate::metadata::image::MetadataImage;
+use crate::os::disk::{Disk, OpenMode};
+use crate::protocol::records::batch::Batch;
+use crate::quorum::fault::{Fault, IoContext};
+use crate::quorum::metadata_loader::{ImagePublisher, MetadataLoader};
+use crate::quorum::storage::open::PARTITION_DIR;
+use crate::quorum::storage::scan::{self, ExpectedBatch};
+use crate::quorum::storage::segment::{file_name, offset_in_file_name};
+use crate::quorum::storage::snapshot::{self, SnapshotContent, SnapshotId};
+use crate::quorum::storage::state_files::QuorumState;
+use crate::quorum::storage::voter_history::{VoterHistory, VoterInfo};
+use crate::quorum::storage::voter_state::{VoterFile, read_committed_offset};
+
+/// What one directory holds of the metadata, including records that may not have been committed.
+#[derive(Debug)]
+pub(crate) struct MetadataCopy {
+    pub(crate) image: MetadataImage,
+    /// The end offset and the leader epoch of the last readable batch.
+    pub(crate) end: SnapshotId,
+    /// The time of that batch, in milliseconds since 1970.
+    pub(crate) last_timestamp: i64,
+    /// The offset before which the records are known to be committed.
+    pub(crate) committed_offset: i64,
+    /// The voters; empty if the copy does not name them, as that of a broker.
+    pub(crate) voters: Vec<NodeId>,
+    /// Whether the controller was still copying the log from its leader.
+    pub(crate) is_catching_up: bool,
+    /// What could not be read.
+    pub(crate) damage: Vec<String>,
+    /// The newest leader epoch that the node has seen.
+    pub(super) epoch: i32,
+    /// The number of rebuilds that the node has seen.
+    pub(super) rebuilds: i32,
+    pub(super) voter_info: VoterInfo,
+    /// The leader epoch and the checksum of each batch, by its end offset.
+    batches: HashMap<i64, (i32, u32)>,
+}
+
+impl MetadataCopy {
+    /// Reads the metadata log in a data directory. A missing log is an empty copy.
+    pub(crate) fn read(disk: Disk, data_dir: &Path) -> Result<Self, Fault> {
+        let dir = data_dir.join(PARTITION_DIR);
+        let mut reader = CopyReader::new();
+        if disk.exists(&dir) {
+            reader.read_snapshot(disk, &dir)?;
+            reader.read_segments(disk, &dir)?;
+        }
+        let mut damage = reader.damage;
+        let mut note = |fault: Fault| damage.push(fault.to_string());
+        let state = VoterFile::read(disk, &dir).map_err(&mut note);
+        let election = QuorumState::read(disk, &dir).map_err(&mut note);
+        let (state, position) = (state.unwrap_or_default(), reader.loader.position());
+        let voter_info = reader.voters.newest().clone();
+        let configured = QuorumState::read_voters(disk, &dir).ok().flatten();
+        let voters: Vec<NodeId> = match configured {
+            Some((_, voters)) if !voter_info.from_records => voters.into_iter().collect(),
+            Some(_) | None => voter_info.voters.voter_ids().map(NodeId).collect(),
+        };
+        let committed_offset = match voters.len() {
+            1 => position.id.end_offset,
+            _ => read_committed_offset(disk, &dir).max(reader.snapshot_end),
+        };
+        let epoch = election.ok().flatten().map_or(0, |election| election.epoch);
+        Ok(Self {
+            image: reader.loader.into_image(),
+            end: position.id,
+            last_timestamp: position.last_timestamp,
+            committed_offset,
+            voters,
+            is_catching_up: state.is_catching_up,
+            damage,
+            epoch: epoch.max(position.id.epoch),
+            rebuilds: state.newest_rebuild,
+            voter_info,
+            batches: reader.batches,
+        })
+    }
+
+    /// Whether the log itself names the voters and their addresses (kraft.version 1).
+    pub(crate) fn names_voters(&self) -> bool {
+        self.voter_info.kraft_version > 0
+    }
+
+    /// Whether the batches prove that this copy has every record of the other one.
+    pub(crate) fn continues(&self, other: &Self) -> bool {
+        let end = other.end.end_offset;
+        let last = other.batches.get(&end);
+        end == 0 || (end <= self.end.end_offset && last.is_some() && last == self.batches.get(&end))
+    }
+}
+
+struct CopyReader {
+    loader: MetadataLoader,
+    snapshot_end: i64,
+    voters: VoterHistory,
+    batches: HashMap<i64, (i32, u32)>,
+    damage: Vec<String>,
+}
+
+impl CopyReader {
+    fn new() -> Self {
+        Self {
+            loader: MetadataLoader::new(ImagePublisher::new()),
+            snapshot_end: 0,
+            voters: VoterHistory::new(SnapshotContent::default().voter_info(&[])),
+            batches: HashMap::new(),
+            damage: Vec::new(),
+        }
+    }
+
+    /// Loads the newest snapshot that is intact.
+    fn read_snapshot(&mut self, disk: Disk, dir: &Path) -> Result<(), Fault> {
+        for id in snapshot::list(disk, dir)?.into_iter().rev() {
+            match snapshot::read(disk, dir, id) {
+                Ok(content) => {
+                    self.snapshot_end = id.end_offset;
+                    self.voters.reset(content.voter_info(&[]));
+                    return self.loader.load_snapshot(id, &content);
+                }
+                Err(fault @ Fault::Snapshot { .. }) => self.damage.push(fault.to_string()),
+                Err(fault) => return Err(fault),
+            }
+        }
+        Ok(())
+    }
+
+    fn read_segments(&mut self, disk: Disk, dir: &Path) -> Result<(), Fault> {
+        let files = disk.list(dir).context("list", dir)?;
+        let offsets = files.iter().map(|it| offset_in_file_name(&it.name, "log"));
+        for offset in offsets.flatten() {
+            let end = self.loader.position().id.end_offset;
+            if offset > end {
+                self.damage.push(format!(
+                    "the records from offset {end} to {offset} are missing, so later ones are unusable"
+                ));
+                break;
+            }
+            let path = dir.join(file_name(offset, "log"));
+            let file = disk.open(&path, OpenMode::Read).context("open", &path)?;
+            let mut new = Vec::new();
+            let first = ExpectedBatch { offset, epoch: 0 };
+            let valid = scan::for_each_valid_batch(&file, first, |batch| {
+                self.add(batch, end, &mut new);
+            });
+            let valid = valid.context("read", &path)?;
+            let new: Vec<&[u8]> = new.iter().map(Vec::as_slice).collect();
+            self.loader.replay_batches(&new)?;
+            if valid < file.len().context("read", &path)? {
+                let path = path.display();
+                self.damage
+                    .push(format!("{path} has no valid batch at byte {valid}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Records a batch, and adds it to `new` if it follows the offset `applied`.
+    fn add(&mut self, batch: &Batch<'_>, applied: i64, new: &mut Vec<Vec<u8>>) {
+        let (header, end) = (&batch.header, batch.header.next_offset());
+        self.batches
+            .insert(end, (header.partition_leader_epoch, header.crc));
+        if end > applied {
+            self.voters.append(end.cast_unsigned(), batch);
+            new.push(batch.bytes().to_vec());
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Replaces the metadata log of one stopped controller by a snapshot of a chosen copy.
+//!
+//! The snapshot has a far higher offset and epoch than any copy, so this controller wins the next
+//! election, and all other nodes fetch the snapshot as if they had fallen behind. Counters in the
+//! metadata jump too, because the partitions may contain values that only the lost copies knew.
+
+use std::path::{Path, PathBuf};
+
+use super::copy::MetadataCopy;
+use crate::base::{DirectoryId, NodeId, ProducerId};
+use crate::metadata::record::Record;
+use crate::os::disk::Disk;
+use crate::os::{clock, random};
+use crate::quorum::fault::{Fault, IoContext};
+use crate::quorum::raft::entry::static_members;
+use crate::quorum::storage::open::PARTITION_DIR;
+use crate::quorum::storage::origin::LogOrigin;
+use crate::quorum::storage::snapshot::{self, SnapshotHeader, SnapshotId};
+use crate::quorum::storage::state_files::{Election, QuorumState, QuorumStateFormat};
+use crate::quorum::storage::voter_history::VoterInfo;
+use crate::quorum::storage::voter_state::VoterFile;
+
+/// How far offsets and producer ids jump: more than an unknown copy can be ahead.
+const OFFSET_GAP: i64 = 1_000_000_000;
+/// The same for the epochs of the quorum and of partitions.
+const EPOCH_GAP: i32 = 100_000;
+
+/// Whether a rebuild lies between two metadata images with these end offsets.
+pub(crate) fn spans_rebuild(earlier_offset: i64, later_offset: i64) -> bool {
+    later_offset - earlier_offset > OFFSET_GAP / 2
+}
+
+/// The copy with which a quorum continues.
+pub(crate) struct Rebuild<'a> {
+    pub(crate) chosen: &'a MetadataCopy,
+    /// The copies that it replaces, as far as they are at hand.
+    pub(crate) replaced: Vec<&'a MetadataCopy>,
+    /// The voters of the rebuilt quorum, in ascending order.
+    pub(crate) voters: Vec<NodeId>,
+}
+
+impl Rebuild<'_> {
+    /// Whether the log names the voters no longer, so that `kraft.version` returns to 0.
+    pub(crate) fn lowers_kraft_version(&self) -> bool {
+        self.chosen.names_voters() && self.chosen.voters != self.voters
+    }
+
+    /// Writes the new log in a locked data directory. Returns the directory with the former files.
+    /// After a crash in between, the command can be repeated.
+    pub(crate) fn write(
+        &self,
+        disk: Disk,
+        data_dir: &Path,
+        directory: DirectoryId,
+    ) -> Result<PathBuf, Fault> {
+        let dir = data_dir.join(PARTITION_DIR);
+        disk.create_dir_all(&dir).context("create", &dir)?;
+        let id = SnapshotId {
+            end_offset: self.highest(|copy| copy.end.end_offset) + OFFSET_GAP,
+            epoch: self.highest(|copy| copy.epoch) + EPOCH_GAP,
+        };
+        let header = SnapshotHeader {
+            last_timestamp: clock::wall_ms(),
+            voters: self.voter_info(),
+            metadata_version: self.chosen.image.features.metadata_version(),
+        };
+        let records = self.records();
+        snapshot::write(disk, &dir, id, &header, &records, header.last_timestamp)?;
+        let former = set_other_files_aside(disk, &dir, id)?;
+        let rebuilds = self.highest(|copy| copy.rebuilds) + 1;
+        let state = VoterFile {
+            is_catching_up: false,
+            newest_rebuild: rebuilds,
+            origin: LogOrigin::unique(rebuilds, random::random_uuid().0),
+        };
+        state.write(disk, &dir)?;
+        let state = QuorumState {
+            election: Election::in_epoch(id.epoch),
+            format: match header.voters.kraft_version {
+                0 => QuorumStateFormat::Static(self.voters.clone()),
+                _ => QuorumStateFormat::Dynamic(directory),
+            },
+        };
+        state.write(disk, &dir)?;
+        Ok(former)
+    }
+
+    fn highest<T: Ord>(&self, value: impl Fn(&MetadataCopy) -> T) -> T {
+        let replaced = self.replaced.iter().map(|copy| value(copy));
+        replaced.fold(value(self.chosen), T::max)
+    }
+
+    fn voter_info(&self) -> VoterInfo {
+        if self.chosen.names_voters() && !self.lowers_kraft_version() {
+            return self.chosen.voter_info.clone();
+        }
+        VoterInfo {
+            voters: static_members(&self.voters),
+            from_records: false,
+            kraft_version: 0,
+        }
+    }
+
+    /// A repeated leader epoch would hide a divergence of replicas, and a repeated producer id would
+    /// make new records look like duplicates.
+    fn records(&self) -> Vec<Record> {
+        let mut image = self.chosen.image.clone();
+        let next = self.highest(|copy| copy.image.next_producer_id.map_or(0, |id| id.0));
+        image.next_producer_id = Some(ProducerId(next + OFFSET_GAP));
+        let mut records = image.records();
+        for record in &mut records {
+            if let Record::Partition(partition) = record {
+                let epoch = self.highest(|copy| {
+                    let topic = copy.image.topics.topic_by_id(partition.topic_id)?;
+                    let known = topic.partitions.get(&partition.partition_id)?;
+                    Some((known.leader_epoch.0).max(known.partition_epoch.0))
+                });
+                let epoch = epoch.unwrap_or(0).saturating_add(EPOCH_GAP);
+                (partition.leader_epoch.0, partition.partition_epoch.0) = (epoch, epoch);
+            }
+        }
+        records
+    }
+}
+
+/// Moves all files but the new snapshot into a directory within `dir`, which nothing reads.
+fn set_other_files_aside(disk: Disk, dir: &Path, kept: SnapshotId) -> Result<PathBuf, Fault> {
+    let former = dir.join(format!("replaced-at-{}", kept.end_offset));
+    disk.create_dir_all(&former).context("create", &former)?;
+    for entry in disk.list(dir).context("list", dir)? {
+        if !entry.is_dir && entry.name != kept.file_name() {
+            let path = dir.join(&entry.name);
+            let moved = disk.rename(&path, &former.join(&entry.name));
+            moved.context("move", &path)?;
+        }
+    }
+    disk.sync_dir(&former).context("sync", &former)?;
+    disk.sync_dir(dir).context("sync", dir)?;
+    Ok(former)
+}

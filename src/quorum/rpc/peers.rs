@@ -1,0 +1,251 @@
+//! Requests to the other voters over a [`VoterTransport`], and what their responses have shown.
+
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tracing::{info, warn};
+
+use super::rejection::RejectedRequest;
+use super::wire::RequestHeader;
+use crate::base::{NodeId, Uuid};
+use crate::os::clock;
+use crate::protocol::codec::{self, Field};
+use crate::protocol::records::control::VoterEndpoint;
+use crate::quorum::raft::entry::{Member, Members};
+use crate::quorum::shared::Shared;
+
+/// A request gets the time limit of requests once more for each such number of bytes.
+const BYTES_PER_TIMEOUT: usize = 2 << 20;
+
+/// The encoded response of another voter.
+pub(crate) type ResponseFuture = Pin<Box<dyn Future<Output = Result<Bytes, RequestError>> + Send>>;
+
+/// Sends requests to other voters. The receiving node passes a request to
+/// `QuorumView::handle_voter_request`, which returns the response.
+pub(crate) trait VoterTransport: Send + Sync + 'static {
+    /// Sends a request to a voter and waits for the response.
+    fn send_request(&self, voter: NodeId, message: Bytes, timeout: Duration) -> ResponseFuture;
+
+    /// Makes the next request look up the address of the voter again.
+    fn disconnect(&self, voter: NodeId);
+}
+
+/// Why a request to another voter has no usable response.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RequestError {
+    #[error(transparent)]
+    Failed(Box<dyn std::error::Error + Send + Sync>),
+    /// A node runs at the address, and has sent this reason.
+    #[error("{0}")]
+    Refused(String),
+}
+
+impl RequestError {
+    pub(crate) fn failed(cause: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
+        Self::Failed(cause.into())
+    }
+}
+
+/// The last responses of a voter to the requests of this node.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct VoterActivity {
+    pub(crate) last_response: Option<Instant>,
+    /// The time of the last accepted append, in milliseconds since 1970.
+    pub(crate) last_append_ms: Option<i64>,
+    /// The last time when the voter had the whole log, in milliseconds since 1970.
+    pub(crate) last_caught_up_ms: Option<i64>,
+    /// The id of the voter's metadata directory, once a response has contained it.
+    directory: Option<Uuid>,
+    /// Why the last request has failed. The same reason is logged only once in a row.
+    pub(crate) failure: Option<String>,
+    /// Whether the last request had neither a response nor a refusal.
+    pub(crate) is_unreachable: bool,
+    /// Since when the voter reports that its own requests to this node fail.
+    pub(crate) cannot_reach_us_since: Option<Instant>,
+}
+
+/// Sends requests to the other voters.
+#[derive(Clone)]
+pub(crate) struct Peers {
+    transport: Arc<dyn VoterTransport>,
+    pub(crate) shared: Arc<Shared>,
+    activities: Arc<Mutex<BTreeMap<NodeId, VoterActivity>>>,
+    pub(crate) returns: watch::Sender<()>,
+}
+
+impl Peers {
+    pub(crate) fn new(transport: Arc<dyn VoterTransport>, shared: Arc<Shared>) -> Self {
+        Self {
+            transport,
+            shared,
+            activities: Arc::default(),
+            returns: watch::Sender::new(()),
+        }
+    }
+
+    pub(crate) fn activity(&self, voter: NodeId) -> VoterActivity {
+        self.activities
+            .lock()
+            .get(&voter)
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    /// The configured voters with their directory ids and addresses, as kraft.version 1 records them.
+    /// `None` until every other voter has responded to this process.
+    pub(crate) fn identified_voters(&self) -> Option<Members> {
+        let settings = &self.shared.settings;
+        let identify = |id: &NodeId| {
+            let directory = match *id == settings.node_id {
+                true => settings.directory_id.0,
+                false => self.activity(*id).directory?,
+            };
+            let endpoints = match settings.voter_addresses.get(id) {
+                // Several voters are known to reach each other at the configured addresses.
+                Some(address) if settings.voters.len() > 1 => vec![VoterEndpoint {
+                    name: settings.connector.listener_name().to_owned(),
+                    host: address.host.clone(),
+                    port: address.port,
+                }],
+                Some(_) | None => settings.endpoints.clone(),
+            };
+            Some((id.0, Member::new(directory, endpoints)))
+        };
+        let members: Option<BTreeMap<_, _>> = settings.voters.iter().map(identify).collect();
+        members.filter(|it| !it.is_empty()).map(Members::from)
+    }
+
+    /// Ends the delays before failed appends are sent again.
+    pub(crate) fn voter_returned(&self) {
+        self.returns.send_replace(());
+    }
+
+    /// The directory with which a voter has just responded, or zero. An older response may come from
+    /// a disk that was replaced under another leader.
+    pub(crate) fn recent_directory(&self, voter: NodeId) -> Uuid {
+        let activity = self.activity(voter);
+        let is_recent = |at: Instant| clock::now() < at + self.shared.settings.timeouts.fetch;
+        let directory = activity.directory;
+        let recent = directory.filter(|_| activity.last_response.is_some_and(is_recent));
+        recent.unwrap_or(Uuid::ZERO)
+    }
+
+    /// The header of a request to the voter with this id and directory.
+    pub(crate) fn header(&self, voter: NodeId, directory: Uuid) -> RequestHeader {
+        let origin = self.shared.voter_state.lock().origin();
+        RequestHeader {
+            receiver: voter.0,
+            receiver_directory: directory,
+            voters: self.shared.voter_ids(),
+            rebuilds: origin.rebuilds,
+            origin: origin.id,
+        }
+    }
+
+    /// Sends an encoded request that makes the receiver process `work_bytes`.
+    pub(crate) async fn send<T: Field>(
+        &self,
+        voter: NodeId,
+        message: Bytes,
+        work_bytes: usize,
+        check: impl FnOnce(&T) -> Result<(), RequestError>,
+    ) -> Result<T, RequestError> {
+        let factor = u32::try_from(1 + work_bytes / BYTES_PER_TIMEOUT).unwrap_or(1);
+        let timeout = self.shared.settings.timeouts.request * factor;
+        let response = self.transport.send_request(voter, message, timeout).await;
+        let response = response.and_then(|bytes| {
+            let response = decode_response(&bytes)?;
+            check(&response).map(|()| response)
+        });
+        if matches!(response, Err(RequestError::Refused(_))) {
+            // The address may have led to another node, and may lead to the right one by now.
+            self.transport.disconnect(voter);
+        }
+        self.record_result(voter, response.as_ref().err());
+        response
+    }
+
+    /// An earlier release executes requests that are meant for another voter. Only its directory
+    /// shows that one node responds for two, and either of the connections may be the wrong one.
+    pub(crate) fn check_unique(&self, voter: NodeId, directory: Uuid) -> Result<(), RequestError> {
+        let activities = self.activities.lock();
+        let mut others = activities.iter().filter(|(id, _)| **id != voter);
+        let Some((other, _)) = others.find(|(_, it)| it.directory == Some(directory)) else {
+            return Ok(());
+        };
+        self.transport.disconnect(*other);
+        Err(RequestError::Refused(format!(
+            "the same node responds at the address of controller {other}"
+        )))
+    }
+
+    /// Earlier releases may send zero instead of their directory.
+    pub(crate) fn record_directory(&self, voter: NodeId, directory: Uuid) {
+        if directory != Uuid::ZERO {
+            self.activities.lock().entry(voter).or_default().directory = Some(directory);
+        }
+    }
+
+    pub(crate) fn record_append(&self, voter: NodeId, has_whole_log: bool) {
+        let mut activities = self.activities.lock();
+        let activity = activities.entry(voter).or_default();
+        activity.last_append_ms = Some(clock::wall_ms());
+        if has_whole_log {
+            activity.last_caught_up_ms = activity.last_append_ms;
+        }
+    }
+
+    /// Records whether the requests of a voter reach this node.
+    pub(crate) fn record_way_back(&self, voter: NodeId, is_open: bool) {
+        let mut activities = self.activities.lock();
+        let since = &mut activities.entry(voter).or_default().cannot_reach_us_since;
+        *since = (!is_open).then(|| since.unwrap_or_else(clock::now));
+    }
+
+    /// Records a request that was given up before its time limit.
+    pub(crate) fn record_silence(&self, voter: NodeId) {
+        if !self.activity(voter).is_unreachable {
+            self.record_result(voter, Some(&RequestError::failed("it does not respond")));
+        }
+    }
+
+    fn record_result(&self, voter: NodeId, error: Option<&RequestError>) {
+        let failure = error.map(ToString::to_string);
+        let mut activities = self.activities.lock();
+        let activity = activities.entry(voter).or_default();
+        activity.is_unreachable = matches!(error, Some(RequestError::Failed(_)));
+        if failure.is_none() {
+            activity.last_response = Some(clock::now());
+        }
+        if failure == activity.failure {
+            return;
+        }
+        activity.failure.clone_from(&failure);
+        drop(activities);
+        match failure {
+            // The voters of a new cluster pass through this state.
+            Some(reason) if reason == RejectedRequest::Passive.to_string() => {
+                info!("requests to {} fail: {reason}", self.describe(voter));
+            }
+            Some(reason) => warn!("requests to {} fail: {reason}", self.describe(voter)),
+            None => info!("controller {voter} responds"),
+        }
+    }
+
+    /// The id and the address of a voter, for the log.
+    pub(crate) fn describe(&self, voter: NodeId) -> String {
+        match self.shared.voter_address(voter) {
+            Some(address) => format!("controller {voter} at {address}"),
+            None => format!("controller {voter}"),
+        }
+    }
+}
+
+pub(crate) fn decode_response<T: Field>(bytes: &[u8]) -> Result<T, RequestError> {
+    codec::decode(bytes, 0, true).map_err(RequestError::failed)
+}

@@ -1,0 +1,98 @@
+//! Why a voter rejects the request of another one, and how often that is logged.
+
+use std::collections::VecDeque;
+use std::net::{IpAddr, SocketAddr};
+use std::time::{Duration, Instant};
+
+use tracing::warn;
+
+use crate::os::clock;
+use crate::protocol::codec::Malformed;
+use crate::quorum::fault::Fault;
+
+/// A sender repeats its request many times a second, so a reason is logged only this often.
+const REPEAT_AFTER: Duration = Duration::from_secs(60);
+const REMEMBERED_MAX: usize = 16;
+
+/// The reason why a request of another voter is rejected.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RejectedRequest {
+    #[error("the request is malformed")]
+    Malformed(#[from] Malformed),
+    #[error("the sender has the cluster id {}, but the receiver has {ours}", .theirs.escape_debug())]
+    Cluster { theirs: String, ours: String },
+    #[error(
+        "the request is meant for controller {meant}, but its address leads to controller {actual}: \
+         check controller.quorum.voters and the host names in it"
+    )]
+    Receiver { meant: i32, actual: i32 },
+    #[error("the request is meant for another metadata directory than that of the receiver")]
+    Directory,
+    #[error(
+        "the sender has the voters {theirs:?}, but the receiver has {ours:?}: all controllers need \
+         the same controller.quorum.voters"
+    )]
+    Voters { theirs: Vec<i32>, ours: Vec<i32> },
+    #[error("the receiver has no other voter with node.id={0}")]
+    NotVoter(i32),
+    #[error(
+        "the receiver may have lost records or votes, and takes part once enough other controllers \
+         have responded to it"
+    )]
+    Passive,
+    #[error("the receiver may have lost a vote in this epoch, or records that the sender lacks")]
+    Candidate,
+    #[error(
+        "the metadata logs of sender and receiver belong to two quorums that were founded with the \
+         same cluster id; {WAY_OUT}"
+    )]
+    Origin,
+    #[error("the metadata logs of sender and receiver differ in committed records; {WAY_OUT}")]
+    Diverged,
+    #[error("the quorum was rebuilt, and the rebuilt metadata log replaces that of the sender")]
+    Rebuilt,
+    /// The sender's Raft index for a batch belongs to another offset in this log.
+    #[error("the logs differ: batch {index} of the sender ends at offset {theirs}; {WAY_OUT}")]
+    Offsets { index: i64, theirs: i64 },
+    #[error("the request is invalid: {0}")]
+    Invalid(&'static str),
+    #[error(transparent)]
+    Fault(#[from] Fault),
+}
+
+const WAY_OUT: &str = "`barnabas quorum describe` compares the copies, and `barnabas quorum rebuild` continues with one";
+
+impl RejectedRequest {
+    /// The text of the response. Faults name local files, which belong in the log of this node.
+    pub(crate) fn message_for_sender(&self) -> String {
+        if matches!(self, Self::Fault(Fault::Ended)) {
+            "the receiver is stopping".to_owned()
+        } else if matches!(self, Self::Fault(_)) {
+            "the receiver cannot store the request; its log has the cause".to_owned()
+        } else {
+            self.to_string()
+        }
+    }
+}
+
+/// The rejections that were logged lately.
+#[derive(Default)]
+pub(crate) struct RejectionLog(VecDeque<(Instant, IpAddr, String)>);
+
+impl RejectionLog {
+    pub(crate) fn log(&mut self, peer: SocketAddr, rejection: &RejectedRequest) {
+        // The elections of a passive voter log its state themselves.
+        if matches!(rejection, RejectedRequest::Passive) {
+            return;
+        }
+        let (now, reason) = (clock::now(), rejection.to_string());
+        self.0.retain(|(logged, ..)| now < *logged + REPEAT_AFTER);
+        let is_same = |(_, ip, text): &(_, IpAddr, String)| *ip == peer.ip() && *text == reason;
+        if self.0.iter().any(is_same) {
+            return;
+        }
+        warn!(%peer, %reason, "the request of a controller is refused");
+        self.0.truncate(REMEMBERED_MAX - 1);
+        self.0.push_front((now, peer.ip(), reason));
+    }
+}

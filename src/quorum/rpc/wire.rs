@@ -1,0 +1,366 @@
+//! Requests and responses between voters, in a format specific to Barnabas.
+//!
+//! Each log id is sent together with the end offset of its batch. Two voters give the same batch
+//! the same Raft index only if their logs have matching start positions. If they differ, the end
+//! offsets differ as well, and the request is rejected before openraft can confuse two entries.
+//!
+//! Earlier releases neither send nor read the tagged fields, and know no fragments.
+
+use bytes::Bytes;
+use openraft::Vote;
+use openraft::raft::{AppendEntriesResponse, VoteResponse};
+
+use crate::base::Uuid;
+use crate::protocol::codec::{self, Field, Malformed, message};
+use crate::quorum::raft::entry::{EntryId, epoch_of, log_id, term_of};
+use crate::quorum::raft::store::election_from_vote;
+use crate::quorum::storage::log::MetadataLog;
+use crate::quorum::storage::origin::LogOrigin;
+
+message! {
+    /// Whom the sender means, and in which quorum. An address may lead to any node, and openraft
+    /// would count the response of one voter for another.
+    pub(crate) struct RequestHeader {
+        receiver: i32 = -1,
+        receiver_directory: Uuid,
+        voters: Vec<i32>,
+        rebuilds: i32,
+        origin: i64,
+    }
+
+    /// A Raft vote: the leader epoch, with an accepted leader or a candidate that got the vote.
+    pub(crate) struct VoteState {
+        epoch: i32,
+        leader: i32 = -1,
+        voted: i32 = -1,
+    }
+
+    /// A log id and the end offset of its batch; index -1 means that there is no batch.
+    pub(crate) struct LogPosition {
+        index: i64 = -1,
+        epoch: i32 = -1,
+        end_offset: i64 = -1,
+    }
+
+    /// A request of the leader to append batches; without batches it is a heartbeat.
+    /// `acknowledged_offset` is the end of what the receiver has acknowledged to this leader.
+    pub(crate) struct AppendBatchesRequest {
+        cluster_id: String,
+        vote: VoteState,
+        before: LogPosition,
+        committed: LogPosition,
+        batches: Bytes,
+    } tagged {
+        0 header: RequestHeader,
+        1 before_checksum: i64 = -1,
+        2 acknowledged_offset: i64,
+    }
+
+    /// The question whether the receiver would vote for the sender (KIP-996).
+    pub(crate) struct PreVoteRequest {
+        cluster_id: String,
+        candidate: i32,
+        last_epoch: i32,
+        end_offset: i64,
+    } tagged {
+        0 header: RequestHeader,
+        // A follower only checks that it can reach its leader.
+        1 is_probe: bool,
+    }
+
+    /// The response to a pre-vote, with the leader that the voter is in contact with, if any.
+    /// `epoch` is the newest one that the voter has seen, and `last_epoch` that of its last batch.
+    pub(crate) struct PreVoteResponse {
+        granted: bool,
+        leader: i32 = -1,
+        end_offset: i64,
+        is_catching_up: bool,
+    } tagged {
+        0 directory: Uuid,
+        1 epoch: i32 = -1,
+        2 last_epoch: i32,
+        3 knows_lost_promises: bool,
+        4 was_formatted: bool,
+    }
+
+    /// A request of a candidate for a vote.
+    pub(crate) struct GrantVoteRequest {
+        cluster_id: String,
+        vote: VoteState,
+        last: LogPosition,
+    } tagged {
+        0 header: RequestHeader,
+    }
+
+    /// A request of the leader to install its snapshot, because it no longer has the batches that
+    /// the follower needs.
+    pub(crate) struct InstallSnapshotRequest {
+        cluster_id: String,
+        vote: VoteState,
+        last: LogPosition,
+        file: Bytes,
+    } tagged {
+        0 header: RequestHeader,
+    }
+
+    /// A part of an encoded request of the leader, whose whole has this size and CRC-32C.
+    pub(crate) struct FragmentRequest {
+        cluster_id: String,
+        vote: VoteState,
+        header: RequestHeader,
+        size: i64,
+        checksum: i64,
+        position: i64,
+        bytes: Bytes,
+    }
+
+    /// The number of bytes that have arrived, or the response to the whole request.
+    pub(crate) struct FragmentResponse {
+        received: i64,
+        response: Bytes,
+    }
+
+    /// The result of an append request. `outcome` is 0 for success, 1 for success up to `matched`,
+    /// 2 when the preceding batch is missing, and 3 when this voter has a newer vote. `directory` is
+    /// the id of the voter's metadata directory, and zero from releases that do not send it. A voter
+    /// that `checks_receiver` also accepts fragments.
+    pub(crate) struct AppendBatchesResponse {
+        outcome: i8,
+        matched: LogPosition,
+        vote: VoteState,
+    } tagged {
+        0 directory: Uuid,
+        1 checks_receiver: bool,
+        2 cannot_reach_leader: bool,
+    }
+
+    /// The response to a candidate's request for a vote.
+    pub(crate) struct GrantVoteResponse {
+        vote: VoteState,
+        granted: bool,
+        last: LogPosition,
+    }
+}
+
+/// A request to another voter; the first byte of its encoding is the type.
+pub(crate) enum VoterRequest {
+    Append(AppendBatchesRequest),
+    Vote(GrantVoteRequest),
+    Install(InstallSnapshotRequest),
+    PreVote(PreVoteRequest),
+    Fragment(FragmentRequest),
+}
+
+impl VoterRequest {
+    pub(crate) fn encode(&self) -> Bytes {
+        match self {
+            Self::Append(message) => encode_with_type(0, message),
+            Self::Vote(message) => encode_with_type(1, message),
+            Self::Install(message) => encode_with_type(2, message),
+            Self::PreVote(message) => encode_with_type(3, message),
+            Self::Fragment(message) => encode_with_type(4, message),
+        }
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let (kind, body) = bytes.split_first().ok_or(Malformed::Short)?;
+        match kind {
+            0 => codec::decode(body, 0, true).map(Self::Append),
+            1 => codec::decode(body, 0, true).map(Self::Vote),
+            2 => codec::decode(body, 0, true).map(Self::Install),
+            3 => codec::decode(body, 0, true).map(Self::PreVote),
+            4 => codec::decode(body, 0, true).map(Self::Fragment),
+            _ => Err(Malformed::Unknown),
+        }
+    }
+
+    /// The cluster id of the sender.
+    pub(crate) fn cluster_id(&self) -> &str {
+        match self {
+            Self::Append(message) => &message.cluster_id,
+            Self::Vote(message) => &message.cluster_id,
+            Self::Install(message) => &message.cluster_id,
+            Self::PreVote(message) => &message.cluster_id,
+            Self::Fragment(message) => &message.cluster_id,
+        }
+    }
+
+    pub(crate) fn header(&self) -> &RequestHeader {
+        match self {
+            Self::Append(message) => &message.header,
+            Self::Vote(message) => &message.header,
+            Self::Install(message) => &message.header,
+            Self::PreVote(message) => &message.header,
+            Self::Fragment(message) => &message.header,
+        }
+    }
+
+    /// The node id of the sender.
+    pub(crate) fn sender(&self) -> i32 {
+        match self {
+            Self::Append(message) => message.vote.leader,
+            Self::Vote(message) => message.vote.voted,
+            Self::Install(message) => message.vote.leader,
+            Self::PreVote(message) => message.candidate,
+            Self::Fragment(message) => message.vote.leader,
+        }
+    }
+
+    /// Whether a voter can have these epochs and log positions, and can count on from them.
+    pub(crate) fn has_possible_numbers(&self) -> bool {
+        let epoch = match self {
+            Self::Append(message) => message.vote.epoch,
+            Self::Fragment(message) => message.vote.epoch,
+            Self::Vote(message) if message.vote.leader < 0 => message.vote.epoch,
+            Self::Install(message) if message.last.index >= 0 && message.last.end_offset > 0 => {
+                message.vote.epoch
+            }
+            Self::Vote(_) | Self::Install(_) => return false,
+            Self::PreVote(_) => return true,
+        };
+        let is_possible = |at: &&LogPosition| {
+            at.index < 0
+                || ((0..=epoch).contains(&at.epoch) && at.index.max(at.end_offset) < i64::MAX / 2)
+        };
+        (1..i32::MAX / 2).contains(&epoch) && self.log_positions().iter().all(is_possible)
+    }
+
+    /// The log positions on which sender and receiver must agree.
+    pub(crate) fn log_positions(&self) -> Vec<&LogPosition> {
+        match self {
+            Self::Append(message) => vec![&message.before, &message.committed],
+            Self::Vote(message) => vec![&message.last],
+            Self::Install(message) => vec![&message.last],
+            Self::PreVote(_) | Self::Fragment(_) => Vec::new(),
+        }
+    }
+}
+
+fn encode_with_type(request_type: u8, message: &impl Field) -> Bytes {
+    let mut out = vec![request_type];
+    codec::encode(message, 0, true, &mut out);
+    out.into()
+}
+
+/// Encodes a response.
+pub(crate) fn encode_response(response: &impl Field) -> Bytes {
+    let mut out = Vec::new();
+    codec::encode(response, 0, true, &mut out);
+    out.into()
+}
+
+impl RequestHeader {
+    /// The origin of the sender's log.
+    pub(crate) fn log_origin(&self) -> LogOrigin {
+        LogOrigin {
+            rebuilds: self.rebuilds,
+            id: self.origin,
+        }
+    }
+
+    /// Whether the sender has just seen another directory of the receiver.
+    pub(crate) fn excludes(&self, directory: Uuid) -> bool {
+        ![Uuid::ZERO, directory].contains(&self.receiver_directory)
+    }
+}
+
+impl From<&Vote<i32>> for VoteState {
+    fn from(vote: &Vote<i32>) -> Self {
+        let election = election_from_vote(vote);
+        Self {
+            epoch: election.epoch,
+            leader: election.leader.map_or(-1, |id| id.0),
+            voted: election.voted_for.map_or(-1, |id| id.0),
+        }
+    }
+}
+
+impl VoteState {
+    pub(crate) fn to_raft_vote(&self) -> Vote<i32> {
+        let term = term_of(self.epoch);
+        let candidate = [self.leader, self.voted].into_iter().find(|id| *id >= 0);
+        Vote {
+            leader_id: openraft::LeaderId {
+                term,
+                voted_for: candidate,
+            },
+            committed: self.leader >= 0,
+        }
+    }
+}
+
+impl LogPosition {
+    pub(crate) fn new(id: Option<EntryId>, log: &MetadataLog) -> Self {
+        let Some(id) = id else {
+            return Self::default();
+        };
+        Self {
+            index: i64::try_from(id.index).unwrap_or(i64::MAX),
+            epoch: epoch_of(id.leader_id.term),
+            end_offset: log.end_offset_of(id.index).unwrap_or(-1),
+        }
+    }
+
+    pub(crate) fn entry_id(&self) -> Option<EntryId> {
+        let index = u64::try_from(self.index).ok()?;
+        Some(log_id(self.epoch, index))
+    }
+
+    /// Returns `false` if this log contains the same batch with another end offset.
+    pub(crate) fn is_consistent_with(&self, log: &MetadataLog) -> bool {
+        let Some(id) = self.entry_id() else {
+            return true;
+        };
+        let batch = log.position_of(id.index);
+        let epoch = batch.map_or_else(|| log.log_start().epoch, |batch| batch.epoch);
+        let is_same_batch = epoch == self.epoch;
+        let ours = log.end_offset_of(id.index).unwrap_or(self.end_offset);
+        !is_same_batch || self.end_offset < 0 || ours == self.end_offset
+    }
+}
+
+impl AppendBatchesResponse {
+    pub(crate) fn new(response: &AppendEntriesResponse<i32>, log: &MetadataLog) -> Self {
+        let mut out = Self::default();
+        match response {
+            AppendEntriesResponse::Success => {}
+            AppendEntriesResponse::PartialSuccess(matched) => {
+                out.outcome = 1;
+                out.matched = LogPosition::new(*matched, log);
+            }
+            AppendEntriesResponse::Conflict => out.outcome = 2,
+            AppendEntriesResponse::HigherVote(vote) => {
+                out.outcome = 3;
+                out.vote = vote.into();
+            }
+        }
+        out
+    }
+
+    pub(crate) fn to_raft(&self) -> AppendEntriesResponse<i32> {
+        match self.outcome {
+            0 => AppendEntriesResponse::Success,
+            1 => AppendEntriesResponse::PartialSuccess(self.matched.entry_id()),
+            2 => AppendEntriesResponse::Conflict,
+            _ => AppendEntriesResponse::HigherVote(self.vote.to_raft_vote()),
+        }
+    }
+}
+
+impl GrantVoteResponse {
+    pub(crate) fn new(response: &VoteResponse<i32>, log: &MetadataLog) -> Self {
+        Self {
+            vote: (&response.vote).into(),
+            granted: response.vote_granted,
+            last: LogPosition::new(response.last_log_id, log),
+        }
+    }
+
+    pub(crate) fn to_raft(&self) -> VoteResponse<i32> {
+        VoteResponse {
+            vote: self.vote.to_raft_vote(),
+            vote_granted: self.granted,
+            last_log_id: self.last.entry_id(),
+        }
+    }
+}

@@ -1,0 +1,31 @@
+//! The files in `__cluster_metadata-0`, which voters and observers store in the same way.
+//!
+//! - `open`: opens or creates the directory
+//! - `log`: the record batches, by offset and by Raft index
+//! - `segment`: one file of batches with its indexes
+//! - `scan`: finds the valid batches of a segment
+//! - `flusher`: the thread that syncs appended batches
+//! - `received`: checks the batches of another node
+//! - `control`: the control batches that the quorum writes itself
+//! - `snapshot`: the `.checkpoint` files
+//! - `retention`: deletes old snapshots and segments
+//! - `state_files`: `quorum-state` and `quorum-anchor`
+//! - `voter_history`: the voters and the kraft.version at each point of the log
+//! - `stored_voters`: reads the voters of a log that is not open
+//! - `voter_state`: whether this voter is catching up, and what is committed
+//! - `origin`: how a log began
+
+pub(super) mod control;
+pub(super) mod flusher;
+pub(super) mod log;
+pub(super) mod open;
+pub(super) mod origin;
+pub(super) mod received;
+pub(super) mod retention;
+pub(super) mod scan;
+pub(super) mod segment;
+pub(super) mod snapshot;
+pub(super) mod state_files;
+pub(super) mod stored_voters;
+pub(super) mod voter_history;
+pub(super) mod voter_state;

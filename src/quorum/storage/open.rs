@@ -1,0 +1,205 @@
+//! Opens the log directory `__cluster_metadata-0`, or creates it. A directory written by Apache
+//! Kafka is used as it is.
+//!
+//! The voters come from the newest snapshot or the log (kraft.version 1), otherwise from the
+//! configuration. openraft receives them as already applied state and never initializes the cluster
+//! itself, so the first batch of a new log is a LeaderChange batch, as in Kafka.
+
+use std::path::{Path, PathBuf};
+
+use super::log::{LogConfig, MetadataLog};
+use super::snapshot::{self, SnapshotContent, SnapshotId};
+use super::state_files::{Election, LogStart, LogStartFile, QuorumState};
+use super::voter_history::VoterInfo;
+use super::voter_state::VoterState;
+use crate::os::disk::Disk;
+use crate::quorum::fault::{Fault, IoContext};
+use crate::quorum::settings::Settings;
+
+pub(crate) const PARTITION_DIR: &str = "__cluster_metadata-0";
+const PARTITION_METADATA: &str = "partition.metadata";
+/// The content of `partition.metadata`; the topic id is the same in every cluster.
+const PARTITION_METADATA_TEXT: &str = "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ";
+
+/// The opened metadata log, with the vote and the newest snapshot stored beside it.
+#[derive(Debug)]
+pub(crate) struct OpenedLog {
+    pub(crate) dir: PathBuf,
+    pub(crate) log: MetadataLog,
+    pub(crate) election: Election,
+    pub(crate) voter_state: VoterState,
+    pub(crate) snapshot: Option<(SnapshotId, SnapshotContent)>,
+}
+
+pub(crate) fn open(settings: &Settings, disk: Disk) -> Result<OpenedLog, Fault> {
+    let dir = settings.dir.join(PARTITION_DIR);
+    disk.create_dir_all(&dir).context("create", &dir)?;
+    snapshot::delete_temporary_files(disk, &dir)?;
+    write_partition_metadata(disk, &dir)?;
+    let newest = snapshot::list(disk, &dir)?.pop();
+    let read = |id| snapshot::read(disk, &dir, id);
+    let content = newest.map(read).transpose()?;
+    let no_content = SnapshotContent::default();
+    let initial = content.as_ref().unwrap_or(&no_content);
+    let voters = initial.voter_info(&settings.voters);
+    let config = LogConfig {
+        disk,
+        dir: dir.clone(),
+        segment_bytes: settings.segment_bytes,
+    };
+    let saved = LogStartFile::read(disk, &dir)?;
+    let mut log = MetadataLog::open(config, voters.clone(), first_offset_to_load(saved, newest))?;
+    let has_other_voters = log.members().nodes().count() > 1;
+    if has_other_voters {
+        // Other voters count everything in this log as durable, but data read back after a restart
+        // may never have been synced. A single voter needs no sync here: its first batch is synced,
+        // and with it all earlier ones.
+        log.sync()?;
+    }
+    apply_log_start(&mut log, voters, saved, newest, disk, &dir)?;
+    log.write_epoch_checkpoint()?;
+    log.delete_stale_producer_snapshots()?;
+    let stored_election = QuorumState::read(disk, &dir)?;
+    let election = restored_election(&log, newest, stored_election);
+    let mut voter_state = VoterState::default();
+    if settings.is_voter && has_other_voters {
+        voter_state = VoterState::open(settings, disk, &dir, &log)?;
+        if stored_election.is_none() {
+            // As in Kafka, a voter has this file before its first vote.
+            let format = settings.quorum_state_format(log.kraft_version());
+            QuorumState { election, format }.write(disk, &dir)?;
+        }
+    }
+    Ok(OpenedLog {
+        dir,
+        log,
+        election,
+        voter_state,
+        snapshot: newest.zip(content),
+    })
+}
+
+/// Writes `partition.metadata` without a sync; an empty file is rewritten at the next start.
+fn write_partition_metadata(disk: Disk, dir: &Path) -> Result<(), Fault> {
+    let path = dir.join(PARTITION_METADATA);
+    let text = PARTITION_METADATA_TEXT.as_bytes();
+    if disk.read(&path).is_ok_and(|content| !content.is_empty()) {
+        return Ok(());
+    }
+    disk.replace_without_sync(&path, text)
+        .context("write", &path)
+}
+
+/// Returns the offset from which on to load batches; 0 when a full scan must find the log start.
+fn first_offset_to_load(saved: LogStartFile, newest: Option<SnapshotId>) -> i64 {
+    let log_start = saved.current.filter(|_| saved.pending.is_none());
+    let snapshot_end = newest.map_or(0, |id| id.end_offset);
+    log_start.map_or(0, |log_start| log_start.offset.min(snapshot_end))
+}
+
+/// Determines and saves the start of the Raft log. A log that ends before its newest snapshot is
+/// replaced by an empty log that starts at the end of the snapshot.
+fn apply_log_start(
+    log: &mut MetadataLog,
+    voters: VoterInfo,
+    saved: LogStartFile,
+    newest: Option<SnapshotId>,
+    disk: Disk,
+    dir: &Path,
+) -> Result<(), Fault> {
+    let (log_start, replaces_log) = choose_log_start(log, saved, newest);
+    let start = log_start.offset;
+    if start > newest.map_or(0, |id| id.end_offset) {
+        return Err(Fault::NoSnapshot { start });
+    }
+    let settled = LogStartFile {
+        current: (log_start != LogStart::ZERO).then_some(log_start),
+        pending: None,
+    };
+    if replaces_log {
+        let mut replacing = settled;
+        replacing.pending = saved.pending.map(|_| log_start);
+        write_if_changed(disk, dir, saved, replacing)?;
+        log.reset(log_start, voters)?;
+        return write_if_changed(disk, dir, replacing, settled);
+    }
+    write_if_changed(disk, dir, saved, settled)?;
+    log.set_log_start(log_start);
+    Ok(())
+}
+
+fn write_if_changed(
+    disk: Disk,
+    dir: &Path,
+    from: LogStartFile,
+    to: LogStartFile,
+) -> Result<(), Fault> {
+    if from == to {
+        Ok(())
+    } else {
+        to.write(disk, dir)
+    }
+}
+
+/// Returns the start of the Raft log, and whether the existing log files must be deleted.
+fn choose_log_start(
+    log: &MetadataLog,
+    saved: LogStartFile,
+    newest: Option<SnapshotId>,
+) -> (LogStart, bool) {
+    let is_after = |log_start: &LogStart, id: SnapshotId| log_start.offset == id.end_offset;
+    let Some(first) = log.first_segment_offset() else {
+        let log_start = newest.map_or(LogStart::ZERO, |id| {
+            let known = [saved.pending, saved.current].into_iter().flatten();
+            let mut known = known.filter(|log_start| is_after(log_start, id));
+            known.next().unwrap_or_else(|| log_start_after_snapshot(id))
+        });
+        return (log_start, true);
+    };
+    if let Some(id) = newest {
+        // A crash may have interrupted the installation of a received snapshot, so that the old log
+        // still exists. A log that contains the end of the snapshot is kept: either the
+        // installation was refused or the log has caught up.
+        let pending = saved.pending.filter(|pending| is_after(pending, id));
+        if let Some(pending) = pending.filter(|pending| !log.has_batch_ending_at(pending)) {
+            return (pending, true);
+        }
+        if id.end_offset > log.end_offset() {
+            let known = saved.current.filter(|current| is_after(current, id));
+            return (known.unwrap_or_else(|| log_start_after_snapshot(id)), true);
+        }
+    }
+    let is_in_log = |current: &LogStart| (first..=log.end_offset()).contains(&current.offset);
+    let log_start = match saved.current.filter(is_in_log) {
+        Some(current) => current,
+        None if first == 0 => LogStart::ZERO,
+        None => {
+            let before = newest.filter(|id| id.end_offset == first);
+            let epoch = before.map(|id| id.epoch).or_else(|| log.first_epoch());
+            LogStart::with_offset_as_index(first, epoch.unwrap_or(0))
+        }
+    };
+    (log_start, false)
+}
+
+/// Returns the log start after a snapshot. A snapshot with end offset 0, written by `kafka-storage
+/// format`, contains only the voters and replaces no batches.
+fn log_start_after_snapshot(id: SnapshotId) -> LogStart {
+    if id.end_offset == 0 {
+        LogStart::ZERO
+    } else {
+        LogStart::with_offset_as_index(id.end_offset, id.epoch)
+    }
+}
+
+/// Returns the vote from `quorum-state`, but never one with an epoch below the newest batch. With
+/// an older epoch this node could vote again in an epoch whose leader it already followed.
+fn restored_election(
+    log: &MetadataLog,
+    newest: Option<SnapshotId>,
+    found: Option<Election>,
+) -> Election {
+    let epoch = log.last_epoch().max(newest.map_or(0, |id| id.epoch));
+    let found = found.filter(|found| found.epoch >= epoch);
+    found.unwrap_or_else(|| Election::in_epoch(epoch))
+}

@@ -1,0 +1,65 @@
+//! Distinguishes metadata logs that have the same cluster id but not the same history.
+//!
+//! The cluster id is an option, so two quorums can be founded with it. Raft would take the log of one
+//! for an outdated copy of the other's and overwrite it.
+
+use serde::{Deserialize, Serialize};
+
+/// How a metadata log began.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LogOrigin {
+    /// How often an operator has rebuilt the quorum. A rebuilt log replaces all earlier ones.
+    pub(crate) rebuilds: i32,
+    /// Zero if unknown: the log is empty, or an earlier release has deleted its first batch.
+    pub(crate) id: i64,
+}
+
+impl LogOrigin {
+    /// The origin that each voter derives by itself from the first committed batch, whose checksum
+    /// covers its time and its leader.
+    pub(crate) fn of_first_batch(checksum: u32) -> Self {
+        Self {
+            rebuilds: 0,
+            id: 1 << 32 | i64::from(checksum),
+        }
+    }
+
+    /// A new origin for a log of which no other voter has a copy.
+    pub(crate) fn unique(rebuilds: i32, random: [u8; 16]) -> Self {
+        let id = i64::from_be_bytes(*random.last_chunk().expect("16 bytes contain 8")) | 1;
+        Self { rebuilds, id }
+    }
+
+    pub(crate) fn is_known(self) -> bool {
+        self.id != 0
+    }
+
+    /// Whether two logs have different histories, and no rebuild has chosen between them.
+    pub(crate) fn conflicts_with(self, other: Self) -> bool {
+        self.rebuilds == other.rebuilds
+            && self.is_known()
+            && other.is_known()
+            && self.id != other.id
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn logs_with_different_first_batches_do_not_replace_each_other() {
+        let (one, other) = (LogOrigin::of_first_batch(0), LogOrigin::of_first_batch(7));
+        assert!(one.conflicts_with(other));
+        assert!(!one.conflicts_with(one));
+        assert!(!one.conflicts_with(LogOrigin::default()));
+    }
+
+    #[test]
+    fn a_rebuilt_log_replaces_earlier_ones_but_not_another_rebuild() {
+        let rebuilt = LogOrigin::unique(1, [2; 16]);
+        let earlier = LogOrigin::of_first_batch(7);
+        assert!(!rebuilt.conflicts_with(earlier));
+        assert!(rebuilt.conflicts_with(LogOrigin::unique(1, [4; 16])));
+    }
+}

@@ -1,0 +1,240 @@
+//! What one of several voters stores about its log, so that a restart makes it neither a reliable
+//! voter too early nor willing to overwrite committed records. Kafka ignores both files.
+//!
+//! - `quorum-voter` (JSON, synced) has the origin of the log, and whether the voter is catching up:
+//!   it may have lost records or votes, and has not yet copied all committed records from a leader.
+//! - `quorum-committed` has a committed offset and its checksum. It is not synced, because any
+//!   earlier value is true as well.
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::log::MetadataLog;
+use super::origin::LogOrigin;
+use super::state_files::{QuorumState, read_json_file};
+use crate::os::disk::{Disk, File, OpenMode};
+use crate::protocol::records::checksum::crc32c;
+use crate::quorum::election::pre_vote::{LogEnd, LostPromises};
+use crate::quorum::fault::{Fault, IoContext};
+use crate::quorum::settings::Settings;
+
+const VOTER_FILE: &str = "quorum-voter";
+const COMMITTED_FILE: &str = "quorum-committed";
+
+/// The content of `quorum-voter`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct VoterFile {
+    pub(crate) is_catching_up: bool,
+    pub(crate) origin: LogOrigin,
+    /// The most rebuilds of any voter's log. A log with fewer was given up and must not lead again.
+    pub(crate) newest_rebuild: i32,
+}
+
+impl VoterFile {
+    pub(crate) fn read(disk: Disk, dir: &Path) -> Result<Self, Fault> {
+        Ok(read_json_file(disk, dir, VOTER_FILE)?.unwrap_or_default())
+    }
+
+    pub(crate) fn write(&self, disk: Disk, dir: &Path) -> Result<(), Fault> {
+        let path = dir.join(VOTER_FILE);
+        let text = serde_json::to_string(self).expect("numbers can always be written as JSON");
+        let written = disk.write_atomically(&path, text.as_bytes());
+        written.context("write", &path)
+    }
+}
+
+/// The state of this voter. A single voter and an observer have the default, which stores nothing.
+#[derive(Debug, Default)]
+pub(crate) struct VoterState {
+    files: Option<Files>,
+    stored: VoterFile,
+    /// Known once enough other voters have responded to this process, and only while catching up.
+    lost_promises: Option<LostPromises>,
+    committed_offset: i64,
+}
+
+#[derive(Debug)]
+struct Files {
+    disk: Disk,
+    dir: PathBuf,
+    committed: File,
+}
+
+impl VoterState {
+    /// Reads the state of one of several voters, and compares it with the opened log in `dir`.
+    pub(crate) fn open(
+        settings: &Settings,
+        disk: Disk,
+        dir: &Path,
+        log: &MetadataLog,
+    ) -> Result<Self, Fault> {
+        let (end, committed_offset) = (log.end_offset(), read_committed_offset(disk, dir));
+        let path = dir.join(COMMITTED_FILE);
+        let mut state = Self {
+            files: Some(Files {
+                disk,
+                dir: dir.to_owned(),
+                committed: disk.open(&path, OpenMode::Write).context("open", &path)?,
+            }),
+            stored: VoterFile::read(disk, dir)?,
+            lost_promises: None,
+            committed_offset,
+        };
+        if end == 0 {
+            state.store(VoterFile {
+                is_catching_up: true,
+                ..VoterFile::default()
+            })?;
+        }
+        if committed_offset > end {
+            state.start_catching_up()?;
+            state.write_committed_offset(end)?;
+        }
+        let last_voters = QuorumState::read_voters(disk, dir)?;
+        if end > 0 && last_voters.is_some_and(|(_, voters)| voters == [settings.node_id].into()) {
+            state.keep_log_of_single_voter(settings, log)?;
+        }
+        Ok(state)
+    }
+
+    /// A single voter has committed its whole log, and no other voter has a copy of it.
+    fn keep_log_of_single_voter(
+        &mut self,
+        settings: &Settings,
+        log: &MetadataLog,
+    ) -> Result<(), Fault> {
+        self.record_commit(log.end_offset(), log)?;
+        if !self.stored.origin.is_known() {
+            self.set_origin(LogOrigin::unique(0, settings.directory_id.0.0))?;
+        }
+        self.files.as_ref().map_or(Ok(()), |files| {
+            let synced = files.committed.sync_data();
+            synced.context("sync", &files.dir.join(COMMITTED_FILE))
+        })
+    }
+
+    pub(crate) fn origin(&self) -> LogOrigin {
+        self.stored.origin
+    }
+
+    pub(crate) fn is_catching_up(&self) -> bool {
+        self.stored.is_catching_up
+    }
+
+    pub(crate) fn lost_promises(&self) -> Option<LostPromises> {
+        self.lost_promises
+    }
+
+    /// Whether this voter must first get responses from the others before it takes part.
+    pub(crate) fn is_passive(&self) -> bool {
+        self.is_catching_up() && self.lost_promises.is_none()
+    }
+
+    /// The offset before which the log is known to be committed, also from before a restart.
+    pub(crate) fn committed_offset(&self) -> i64 {
+        self.committed_offset
+    }
+
+    /// Whether a candidate with this log has every record that this voter may have lost.
+    pub(crate) fn may_elect(&self, candidate: LogEnd) -> bool {
+        !self.is_passive() && self.lost_promises.is_none_or(|it| candidate >= it.log_end)
+    }
+
+    /// Whether a rebuild has replaced the logs with this origin.
+    pub(crate) fn is_given_up(&self, origin: LogOrigin) -> bool {
+        origin.rebuilds < self.stored.newest_rebuild
+    }
+
+    /// Records the origin of another voter's log.
+    pub(crate) fn origin_seen(&mut self, origin: LogOrigin) -> Result<(), Fault> {
+        self.store(VoterFile {
+            newest_rebuild: self.stored.newest_rebuild.max(origin.rebuilds),
+            ..self.stored
+        })
+    }
+
+    pub(crate) fn start_catching_up(&mut self) -> Result<(), Fault> {
+        self.store(VoterFile {
+            is_catching_up: true,
+            ..self.stored
+        })
+    }
+
+    /// Each result is valid by itself. The first epoch stays, since later ones may belong to an
+    /// election that needs this voter. The log end follows, since a longer log may be gone for good.
+    pub(crate) fn learn(&mut self, promises: LostPromises) {
+        self.lost_promises = match self.lost_promises {
+            _ if !self.is_catching_up() => None,
+            Some(first) if first.is_proven && !promises.is_proven => Some(first),
+            Some(first) if first.is_proven => Some(LostPromises {
+                epoch: first.epoch,
+                ..promises
+            }),
+            Some(_) | None => Some(promises),
+        };
+    }
+
+    /// Records that the log has every committed record.
+    pub(crate) fn caught_up(&mut self) -> Result<(), Fault> {
+        self.lost_promises = None;
+        self.store(VoterFile {
+            is_catching_up: false,
+            ..self.stored
+        })
+    }
+
+    pub(crate) fn set_origin(&mut self, origin: LogOrigin) -> Result<(), Fault> {
+        self.store(VoterFile {
+            origin,
+            ..self.stored
+        })
+    }
+
+    /// Records that the batches before `offset` are committed. They must be durable in `log`.
+    pub(crate) fn record_commit(&mut self, offset: i64, log: &MetadataLog) -> Result<(), Fault> {
+        if self.files.is_none() {
+            return Ok(());
+        }
+        if !self.stored.origin.is_known()
+            && let Some(first) = log.position_of(0).filter(|it| it.base_offset == 0)
+        {
+            self.set_origin(LogOrigin::of_first_batch(first.checksum))?;
+        }
+        match offset > self.committed_offset {
+            true => self.write_committed_offset(offset),
+            false => Ok(()),
+        }
+    }
+
+    fn write_committed_offset(&mut self, offset: i64) -> Result<(), Fault> {
+        self.committed_offset = offset;
+        self.files.as_ref().map_or(Ok(()), |files| {
+            let line = committed_line(offset);
+            let written = files.committed.write_all_at(line.as_bytes(), 0);
+            written.context("write", &files.dir.join(COMMITTED_FILE))
+        })
+    }
+
+    fn store(&mut self, next: VoterFile) -> Result<(), Fault> {
+        if let Some(files) = self.files.as_ref().filter(|_| next != self.stored) {
+            next.write(files.disk, &files.dir)?;
+            self.stored = next;
+        }
+        Ok(())
+    }
+}
+
+/// Every line has the same length, so that it overwrites the previous one.
+fn committed_line(offset: i64) -> String {
+    format!("{offset:020} {:08x}\n", crc32c(&offset.to_be_bytes()))
+}
+
+/// The offset in `quorum-committed`; 0 if the file is missing or a power loss has torn it.
+pub(crate) fn read_committed_offset(disk: Disk, dir: &Path) -> i64 {
+    let bytes = disk.read(&dir.join(COMMITTED_FILE)).unwrap_or_default();
+    let text = String::from_utf8_lossy(&bytes);
+    let offset = text.split_once(' ').and_then(|(it, _)| it.parse().ok());
+    offset.filter(|it| committed_line(*it) == text).unwrap_or(0)
+}
