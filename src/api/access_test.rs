@@ -45,7 +45,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::controller::ActiveController;
-use super::fetch_session::FetchSessionCache;
+use super::state::fetch_session::FetchSessionCache;
 use super::*;
 use crate::base::{DirectoryId, TopicId, Uuid};
 use crate::client::{ControllerRoute, NodeConnector};

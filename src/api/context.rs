@@ -29,10 +29,10 @@ use crate::security::quota::Quotas;
 use crate::security::session::Session;
 use crate::security::tls::TlsListeners;
 
-use super::creation_failures::CreationFailures;
-use super::fetch_session::FetchSessionCache;
-use super::producer_ids::ProducerIdPool;
-use super::reachability::{self, ReachabilityHints, ip_to_string};
+use super::state::creation_failures::CreationFailures;
+use super::state::fetch_session::FetchSessionCache;
+use super::state::producer_ids::ProducerIdPool;
+use super::state::reachability::{self, ReachabilityHints, ip_to_string};
 use super::text::{invalid_request, to_arc_str};
 use crate::os::tasks::Tasks;
 

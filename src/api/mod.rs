@@ -1,62 +1,46 @@
 //! The Kafka APIs that brokers and controllers serve, with their versions, listeners and handlers.
 //!
-//! - `serve`: decodes requests and encodes responses, for all APIs.
+//! The handlers, by subject:
+//! - `data`: writes and reads records.
+//! - `groups`: groups and their offsets.
+//! - `transactions`: producer ids and transactions.
+//! - `admin`: topics, options, elections, reassignments and log directories.
+//! - `cluster`: metadata for clients, and the requests of other nodes.
+//! - `security`: SASL, ACLs and quotas.
+//! - `versions`: ApiVersions.
+//! - `forward`: a broker passes a request to the active controller.
+//! - `envelope`: the controller executes a forwarded request.
+//!
+//! What all handlers share:
+//! - `serve`: decodes requests and encodes responses.
 //! - `context`: the parts of the broker that handlers use.
 //! - `controller`: the parts of the controller that handlers use.
-//! - `forward`, `envelope`: a broker passes requests to the active controller, which executes them.
+//! - `state`: what the broker keeps between requests.
+//! - `access`: what clients may do.
+//! - `throttle`: holds up clients that exceed their quotas.
+//! - `auto_creation`: creates missing topics.
 //! - `refusals`: error responses that several APIs create in the same way.
 //! - `errors`: Kafka's error codes for the faults of logs and partitions.
-//! - `fetch_session`, `producer_ids`: what the broker keeps between requests.
-//! - `verification`: checks writes against their transaction. - `auto_creation`: missing topics.
-//! - `creation_failures`: logs why a missing topic cannot be created.
 //! - `text`: names and error messages in responses.
-//! - `access`: what clients may do. - `throttle`: holds up clients that exceed their quotas.
-//! - The other modules contain the handlers, one module for each family of APIs.
 
 mod access;
-mod acls;
+mod admin;
 mod auto_creation;
-mod client_quotas;
-mod config_changes;
-pub(crate) mod configs;
-mod consumer_groups;
+mod cluster;
 pub(crate) mod context;
 pub(crate) mod controller;
-mod creation_failures;
-mod elections;
+mod data;
 mod envelope;
 mod errors;
-mod fetch;
-pub(crate) mod fetch_session;
-mod find_coordinator;
 mod forward;
 mod groups;
-mod list_offsets;
-mod log_dirs;
-mod loggers;
-mod metadata;
-mod metadata_log;
-mod offsets;
-mod produce;
-mod producer_ids;
-mod producers;
-mod quorum;
-mod reachability;
-mod reassignments;
-mod records;
 mod refusals;
-mod registration;
-mod replica_changes;
-mod sasl;
-mod scram;
+mod security;
 mod serve;
+pub(crate) mod state;
 pub(crate) mod text;
 mod throttle;
-mod topics;
-mod transaction_listing;
-mod transactional_offsets;
 mod transactions;
-mod verification;
 mod versions;
 
 use std::sync::Arc;
@@ -218,68 +202,68 @@ macro_rules! pipelining {
 // other capabilities of a broker from the lowest version of Produce (KAFKA-18659).
 apis! {
     // request                          key versions               roles; handlers
-    ProduceRequest                       0 [3..=13, listed from 0] Broker pipelined; produce::produce;
-    FetchRequest                         1 [4..=18]                Both pipelined_if_small; fetch::fetch, metadata_log::fetch;
-    ListOffsetsRequest                   2 [1..=10]                Broker; list_offsets::list_offsets;
-    MetadataRequest                      3 [0..=13]                Broker; metadata::metadata;
-    OffsetCommitRequest                  8 [2..=9]                 Broker; offsets::commit;
-    OffsetFetchRequest                   9 [1..=9]                 Broker; offsets::fetch;
-    FindCoordinatorRequest              10 [0..=6]                 Broker; find_coordinator::find;
-    JoinGroupRequest                    11 [0..=9]                 Broker; groups::join;
-    HeartbeatRequest                    12 [0..=4]                 Broker; groups::heartbeat;
-    LeaveGroupRequest                   13 [0..=5]                 Broker; groups::leave;
-    SyncGroupRequest                    14 [0..=5]                 Broker; groups::sync;
-    DescribeGroupsRequest               15 [0..=6]                 Broker; groups::describe;
-    ListGroupsRequest                   16 [0..=5]                 Broker; groups::list;
-    SaslHandshakeRequest                17 [0..=1]                 Both; sasl::handshake;
+    ProduceRequest                       0 [3..=13, listed from 0] Broker pipelined; data::produce::produce;
+    FetchRequest                         1 [4..=18]                Both pipelined_if_small; data::fetch::fetch, cluster::metadata_log::fetch;
+    ListOffsetsRequest                   2 [1..=10]                Broker; data::list_offsets::list_offsets;
+    MetadataRequest                      3 [0..=13]                Broker; cluster::metadata::metadata;
+    OffsetCommitRequest                  8 [2..=9]                 Broker; groups::offsets::commit;
+    OffsetFetchRequest                   9 [1..=9]                 Broker; groups::offsets::fetch;
+    FindCoordinatorRequest              10 [0..=6]                 Broker; groups::find_coordinator::find;
+    JoinGroupRequest                    11 [0..=9]                 Broker; groups::classic::join;
+    HeartbeatRequest                    12 [0..=4]                 Broker; groups::classic::heartbeat;
+    LeaveGroupRequest                   13 [0..=5]                 Broker; groups::classic::leave;
+    SyncGroupRequest                    14 [0..=5]                 Broker; groups::classic::sync;
+    DescribeGroupsRequest               15 [0..=6]                 Broker; groups::classic::describe;
+    ListGroupsRequest                   16 [0..=5]                 Broker; groups::classic::list;
+    SaslHandshakeRequest                17 [0..=1]                 Both; security::sasl::handshake;
     ApiVersionsRequest                  18 [0..=4]                 Both; versions::api_versions;
-    CreateTopicsRequest                 19 [2..=7]                 Forwarded; forward::forward_timed::<CreateTopicsRequest>, topics::create;
-    DeleteTopicsRequest                 20 [1..=6]                 Forwarded; forward::forward_timed::<DeleteTopicsRequest>, topics::delete;
-    DeleteRecordsRequest                21 [0..=2]                 Broker; records::delete;
-    InitProducerIdRequest               22 [0..=5]                 Broker; producers::init_producer_id;
-    OffsetForLeaderEpochRequest         23 [2..=4]                 Broker; list_offsets::offset_for_leader_epoch;
-    AddPartitionsToTxnRequest           24 [0..=5]                 Broker; transactions::add_partitions;
-    AddOffsetsToTxnRequest              25 [0..=4]                 Broker; transactions::add_offsets;
-    EndTxnRequest                       26 [0..=5]                 Broker; transactions::end;
-    WriteTxnMarkersRequest              27 [1..=1]                 Broker; transactions::write_markers;
-    TxnOffsetCommitRequest              28 [0..=5]                 Broker; transactional_offsets::commit;
-    DescribeAclsRequest                 29 [1..=3]                 Both; acls::describe;
-    CreateAclsRequest                   30 [1..=3]                 Forwarded; acls::create;
-    DeleteAclsRequest                   31 [1..=3]                 Forwarded; acls::delete;
-    DescribeConfigsRequest              32 [1..=4]                 Both; configs::describe;
-    AlterConfigsRequest                 33 [0..=2]                 Forwarded; config_changes::forward_alter, config_changes::alter;
-    AlterReplicaLogDirsRequest          34 [1..=2]                 Broker; log_dirs::alter;
-    DescribeLogDirsRequest              35 [1..=4]                 Broker; log_dirs::describe;
-    SaslAuthenticateRequest             36 [0..=2]                 Both; sasl::authenticate;
-    CreatePartitionsRequest             37 [0..=3]                 Forwarded; forward::forward_timed::<CreatePartitionsRequest>, topics::create_partitions;
-    DeleteGroupsRequest                 42 [0..=2]                 Broker; groups::delete;
-    ElectLeadersRequest                 43 [0..=2]                 Forwarded; elections::elect;
-    IncrementalAlterConfigsRequest      44 [0..=1]                 Forwarded; config_changes::forward_incremental_alter, config_changes::incremental_alter;
-    AlterPartitionReassignmentsRequest  45 [0..=1]                 Forwarded; reassignments::alter;
-    ListPartitionReassignmentsRequest   46 [0..=0]                 Forwarded; reassignments::list;
-    OffsetDeleteRequest                 47 [0..=0]                 Broker; offsets::delete;
-    DescribeClientQuotasRequest         48 [0..=1]                 Broker; client_quotas::describe;
-    DescribeUserScramCredentialsRequest 50 [0..=0]                 Both; scram::describe;
-    DescribeQuorumRequest               55 [0..=2]                 Forwarded; quorum::forward_describe_quorum, quorum::describe_quorum;
-    AlterPartitionRequest               56 [2..=3]                 Controller; replica_changes::alter_partition;
-    UpdateFeaturesRequest               57 [0..=2]                 Forwarded; quorum::update_features;
+    CreateTopicsRequest                 19 [2..=7]                 Forwarded; forward::forward_timed::<CreateTopicsRequest>, admin::topics::create;
+    DeleteTopicsRequest                 20 [1..=6]                 Forwarded; forward::forward_timed::<DeleteTopicsRequest>, admin::topics::delete;
+    DeleteRecordsRequest                21 [0..=2]                 Broker; admin::records::delete;
+    InitProducerIdRequest               22 [0..=5]                 Broker; transactions::producers::init_producer_id;
+    OffsetForLeaderEpochRequest         23 [2..=4]                 Broker; data::list_offsets::offset_for_leader_epoch;
+    AddPartitionsToTxnRequest           24 [0..=5]                 Broker; transactions::lifecycle::add_partitions;
+    AddOffsetsToTxnRequest              25 [0..=4]                 Broker; transactions::lifecycle::add_offsets;
+    EndTxnRequest                       26 [0..=5]                 Broker; transactions::lifecycle::end;
+    WriteTxnMarkersRequest              27 [1..=1]                 Broker; transactions::lifecycle::write_markers;
+    TxnOffsetCommitRequest              28 [0..=5]                 Broker; transactions::offsets::commit;
+    DescribeAclsRequest                 29 [1..=3]                 Both; security::acls::describe;
+    CreateAclsRequest                   30 [1..=3]                 Forwarded; security::acls::create;
+    DeleteAclsRequest                   31 [1..=3]                 Forwarded; security::acls::delete;
+    DescribeConfigsRequest              32 [1..=4]                 Both; admin::configs::describe;
+    AlterConfigsRequest                 33 [0..=2]                 Forwarded; admin::config_changes::forward_alter, admin::config_changes::alter;
+    AlterReplicaLogDirsRequest          34 [1..=2]                 Broker; admin::log_dirs::alter;
+    DescribeLogDirsRequest              35 [1..=4]                 Broker; admin::log_dirs::describe;
+    SaslAuthenticateRequest             36 [0..=2]                 Both; security::sasl::authenticate;
+    CreatePartitionsRequest             37 [0..=3]                 Forwarded; forward::forward_timed::<CreatePartitionsRequest>, admin::topics::create_partitions;
+    DeleteGroupsRequest                 42 [0..=2]                 Broker; groups::classic::delete;
+    ElectLeadersRequest                 43 [0..=2]                 Forwarded; admin::elections::elect;
+    IncrementalAlterConfigsRequest      44 [0..=1]                 Forwarded; admin::config_changes::forward_incremental_alter, admin::config_changes::incremental_alter;
+    AlterPartitionReassignmentsRequest  45 [0..=1]                 Forwarded; admin::reassignments::alter;
+    ListPartitionReassignmentsRequest   46 [0..=0]                 Forwarded; admin::reassignments::list;
+    OffsetDeleteRequest                 47 [0..=0]                 Broker; groups::offsets::delete;
+    DescribeClientQuotasRequest         48 [0..=1]                 Broker; security::client_quotas::describe;
+    DescribeUserScramCredentialsRequest 50 [0..=0]                 Both; security::scram::describe;
+    DescribeQuorumRequest               55 [0..=2]                 Forwarded; cluster::quorum::forward_describe_quorum, cluster::quorum::describe_quorum;
+    AlterPartitionRequest               56 [2..=3]                 Controller; cluster::replica_changes::alter_partition;
+    UpdateFeaturesRequest               57 [0..=2]                 Forwarded; cluster::quorum::update_features;
     EnvelopeRequest                     58 [0..=0]                 Controller; envelope::open;
-    FetchSnapshotRequest                59 [0..=1]                 Controller; metadata_log::fetch_snapshot;
-    DescribeClusterRequest              60 [0..=2]                 Both; metadata::describe_cluster;
-    DescribeProducersRequest            61 [0..=0]                 Broker; producers::describe_producers;
-    BrokerRegistrationRequest           62 [0..=4]                 Controller; registration::register_broker;
-    BrokerHeartbeatRequest              63 [0..=1]                 Controller; registration::heartbeat;
-    UnregisterBrokerRequest             64 [0..=0]                 Forwarded; quorum::unregister_broker;
-    DescribeTransactionsRequest         65 [0..=0]                 Broker; transaction_listing::describe;
-    ListTransactionsRequest             66 [0..=2]                 Broker; transaction_listing::list;
-    AllocateProducerIdsRequest          67 [0..=0]                 Controller; producers::allocate_producer_ids;
-    ConsumerGroupHeartbeatRequest       68 [0..=1]                 Broker; consumer_groups::heartbeat;
-    ConsumerGroupDescribeRequest        69 [0..=1]                 Broker; consumer_groups::describe;
-    ControllerRegistrationRequest       70 [0..=0]                 Controller; registration::register_controller;
-    AssignReplicasToDirsRequest         73 [0..=0]                 Controller; replica_changes::assign_to_dirs;
-    ListConfigResourcesRequest          74 [0..=1]                 Broker; configs::list_resources;
-    DescribeTopicPartitionsRequest      75 [0..=0]                 Broker; metadata::describe_topic_partitions;
-    VoterMessageRequest              16962 [0..=0]                 Controller; metadata_log::voter_message;
+    FetchSnapshotRequest                59 [0..=1]                 Controller; cluster::metadata_log::fetch_snapshot;
+    DescribeClusterRequest              60 [0..=2]                 Both; cluster::metadata::describe_cluster;
+    DescribeProducersRequest            61 [0..=0]                 Broker; transactions::producers::describe_producers;
+    BrokerRegistrationRequest           62 [0..=4]                 Controller; cluster::registration::register_broker;
+    BrokerHeartbeatRequest              63 [0..=1]                 Controller; cluster::registration::heartbeat;
+    UnregisterBrokerRequest             64 [0..=0]                 Forwarded; cluster::quorum::unregister_broker;
+    DescribeTransactionsRequest         65 [0..=0]                 Broker; transactions::listing::describe;
+    ListTransactionsRequest             66 [0..=2]                 Broker; transactions::listing::list;
+    AllocateProducerIdsRequest          67 [0..=0]                 Controller; transactions::producers::allocate_producer_ids;
+    ConsumerGroupHeartbeatRequest       68 [0..=1]                 Broker; groups::consumer::heartbeat;
+    ConsumerGroupDescribeRequest        69 [0..=1]                 Broker; groups::consumer::describe;
+    ControllerRegistrationRequest       70 [0..=0]                 Controller; cluster::registration::register_controller;
+    AssignReplicasToDirsRequest         73 [0..=0]                 Controller; cluster::replica_changes::assign_to_dirs;
+    ListConfigResourcesRequest          74 [0..=1]                 Broker; admin::configs::list_resources;
+    DescribeTopicPartitionsRequest      75 [0..=0]                 Broker; cluster::metadata::describe_topic_partitions;
+    VoterMessageRequest              16962 [0..=0]                 Controller; cluster::metadata_log::voter_message;
 }
 
 const METADATA_KEY: i16 = 3;
@@ -425,7 +409,7 @@ fn accept_request<H>(
         }
     };
     debug!(
-        target: loggers::REQUEST_LOG_TARGET,
+        target: admin::loggers::REQUEST_LOG_TARGET,
         api = name,
         version,
         correlation_id,

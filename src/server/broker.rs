@@ -14,7 +14,7 @@ use super::publish::{BrokerParts, Publisher};
 use super::{assignments, registration, settings, unsupported};
 use crate::api::ApiDispatcher;
 use crate::api::context::BrokerServices;
-use crate::api::fetch_session::FetchSessionCache;
+use crate::api::state::fetch_session::FetchSessionCache;
 use crate::client::ControllerRoute;
 use crate::coordinator::group::MetadataView;
 use crate::coordinator::group_coordinator::GroupCoordinator;

@@ -1,0 +1,82 @@
+//! ElectLeaders: versions 0-2.
+//!
+//! - v0 preferred leaders only (KIP-183) · v1 also unclean elections, and an error for the whole
+//!   request (KIP-460)
+
+use std::sync::Arc;
+
+use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
+use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
+use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
+
+use crate::api::controller::{ControllerContext, check_timeout};
+use crate::api::serve::{Refuse, Reply};
+use crate::api::text::{error_message, invalid_request, specific_error_message, topic_name};
+use crate::controller::requests::{ElectLeaders, Election};
+use crate::protocol::error::Refusal;
+use crate::security::acl::Operation;
+
+impl Refuse for ElectLeadersRequest {
+    type Response = ElectLeadersResponse;
+
+    fn refuse(&self, version: i16, refusal: &Refusal) -> ElectLeadersResponse {
+        let topics = self.topic_partitions.iter().flatten().map(|topic| {
+            let refused = topic.partitions.iter().map(|index| {
+                partition_result(*index, &Err(refusal.clone()))
+                    .with_error_message(specific_error_message(refusal))
+            });
+            ReplicaElectionResult::default()
+                .with_topic(topic.topic.clone())
+                .with_partition_result(refused.collect())
+        });
+        let mut response = ElectLeadersResponse::default();
+        response.replica_election_results = topics.collect();
+        if version >= 1 {
+            response.error_code = refusal.code.code();
+        }
+        response
+    }
+}
+
+pub(in crate::api) async fn elect(
+    ctx: ControllerContext,
+    request: Arc<ElectLeadersRequest>,
+) -> Result<Reply<ElectLeadersResponse>, Refusal> {
+    ctx.authorize_on_cluster(Operation::Alter)?;
+    if request.topic_partitions.as_ref().is_some_and(Vec::is_empty) {
+        return Ok(ElectLeadersResponse::default().into());
+    }
+    check_timeout(request.timeout_ms)?;
+    let election = match (ctx.version, request.election_type) {
+        (0, _) | (_, 0) => Election::Preferred,
+        (_, 1) => Election::Unclean,
+        (_, other) => return Err(invalid_request(format!("Unknown election type {other}"))),
+    };
+    let to_pair = |it: &TopicPartitions| (it.topic.to_string(), it.partitions.clone());
+    let partitions = request.topic_partitions.as_ref();
+    let controller_request = ElectLeaders {
+        election,
+        partitions: partitions.map(|topics| topics.iter().map(to_pair).collect()),
+    };
+    let results = ctx.send_to_controller(controller_request).await?;
+    let topics = results.into_iter().map(|(name, partitions)| {
+        let partitions = partitions.iter();
+        let partitions = partitions.map(|(index, result)| partition_result(*index, result));
+        ReplicaElectionResult::default()
+            .with_topic(topic_name(&name))
+            .with_partition_result(partitions.collect())
+    });
+    Ok(ElectLeadersResponse::default()
+        .with_replica_election_results(topics.collect())
+        .into())
+}
+
+fn partition_result(index: i32, result: &Result<(), Refusal>) -> PartitionResult {
+    let response = PartitionResult::default().with_partition_id(index);
+    match result {
+        Ok(()) => response.with_error_message(None),
+        Err(refusal) => response
+            .with_error_code(refusal.code.code())
+            .with_error_message(error_message(refusal)),
+    }
+}

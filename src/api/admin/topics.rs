@@ -1,0 +1,362 @@
+//! CreateTopics: versions 2-7. DeleteTopics: versions 1-6. CreatePartitions: versions 0-3.
+//!
+//! - CreateTopics: v4 -1 for default values (KIP-464) · v5 the options of created topics (KIP-525)
+//!   · v7 topic ids (KIP-516). The response is sent once the new metadata is committed and applied
+//!   on this broker.
+//! - DeleteTopics: v3 TOPIC_DELETION_DISABLED · v5 error messages · v6 topic ids (KIP-516). The
+//!   response is sent once the topic's name can be used again; its files are deleted later.
+
+use std::collections::{HashMap, HashSet};
+use std::hash::Hash;
+use std::sync::Arc;
+
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsAssignment;
+use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::create_topics_response::{
+    CreatableTopicConfigs, CreatableTopicResult,
+};
+use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
+use kafka_protocol::messages::{
+    CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse,
+    DeleteTopicsRequest, DeleteTopicsResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::api::controller::{ControllerContext, check_timeout};
+use crate::api::serve::{Refuse, Reply};
+use crate::api::text::{error_message, invalid_request, specific_error_message, topic_name};
+use crate::base::{NodeId, TopicId};
+use crate::config::describe;
+use crate::controller::requests::{
+    CreatePartitions, CreateTopics, CreatedTopic, DeleteTopicResult, DeleteTopics, NewPartitions,
+    NewTopic, ReplicaAssignment, TopicNameOrId,
+};
+use crate::metadata::names;
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{Operation, Resource};
+
+fn carries_created_topic(version: i16) -> bool {
+    version >= 5
+}
+
+fn carries_topic_id(version: i16) -> bool {
+    version >= 7
+}
+
+fn carries_topic_states(version: i16) -> bool {
+    version >= 6
+}
+
+impl Refuse for CreateTopicsRequest {
+    type Response = CreateTopicsResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> CreateTopicsResponse {
+        let topics = self.topics.iter().map(|topic| {
+            refused_topic_result(&topic.name, refusal)
+                .with_error_message(specific_error_message(refusal))
+        });
+        CreateTopicsResponse::default().with_topics(topics.collect())
+    }
+}
+
+pub(in crate::api) async fn create(
+    ctx: ControllerContext,
+    request: Arc<CreateTopicsRequest>,
+) -> Result<Reply<CreateTopicsResponse>, Refusal> {
+    let may_create_all = ctx.may(Operation::Create, Resource::Cluster);
+    let may_create =
+        |name: &&str| may_create_all || ctx.may(Operation::Create, Resource::Topic(name));
+    let names = request.topics.iter().map(|topic| topic.name.as_str());
+    let valid = occurring_once(names).filter(|name| *name != names::CLUSTER_METADATA_TOPIC);
+    let (allowed, refused): (HashSet<&str>, HashSet<&str>) = valid.partition(may_create);
+    // If all topics are invalid, their own errors take precedence over a timeout.
+    if !allowed.is_empty() {
+        check_timeout(request.timeout_ms)?;
+    }
+    let topics = request.topics.iter();
+    let topics = topics.filter(|topic| !refused.contains(topic.name.as_str()));
+    let controller_request = CreateTopics {
+        topics: topics.map(new_topic).collect(),
+        validate_only: request.validate_only,
+    };
+    let results = match controller_request.topics.is_empty() {
+        true => Vec::new(),
+        false => ctx.send_to_controller(controller_request).await?,
+    };
+    let topics = results.into_iter().map(|(name, result)| match result {
+        Ok(created) => created_topic_result(&ctx, &name, &created),
+        Err(refusal) => refused_topic_result(&name, &refusal),
+    });
+    let refusal = Refusal::new(ErrorCode::TopicAuthorizationFailed, "Authorization failed.");
+    let refused = refused.into_iter();
+    let refused = refused.map(|name| refused_topic_result(name, &refusal));
+    Ok(CreateTopicsResponse::default()
+        .with_topics(topics.chain(refused).collect())
+        .into())
+}
+
+/// Returns the items that occur exactly once, in any order.
+fn occurring_once<T: Eq + Hash>(all: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
+    let mut times: HashMap<T, usize> = HashMap::new();
+    for item in all {
+        *times.entry(item).or_default() += 1;
+    }
+    let once = times.into_iter().filter(|(_, times)| *times == 1);
+    once.map(|(item, _)| item)
+}
+
+fn new_topic(topic: &CreatableTopic) -> NewTopic {
+    let assignments = topic.assignments.iter().map(|it| ReplicaAssignment {
+        partition: it.partition_index,
+        replicas: it.broker_ids.iter().map(|id| NodeId(id.0)).collect(),
+    });
+    let configs = topic.configs.iter().map(|config| {
+        let value = config.value.as_ref().map(|value| value.to_string());
+        (config.name.to_string(), value)
+    });
+    NewTopic {
+        name: topic.name.to_string(),
+        num_partitions: topic.num_partitions,
+        replication_factor: topic.replication_factor,
+        assignments: assignments.collect(),
+        configs: configs.collect(),
+    }
+}
+
+fn created_topic_result(
+    ctx: &ControllerContext,
+    name: &str,
+    created: &CreatedTopic,
+) -> CreatableTopicResult {
+    let mut result = CreatableTopicResult::default()
+        .with_name(topic_name(name))
+        .with_error_message(None);
+    if carries_topic_id(ctx.version) {
+        result.topic_id = created.topic_id.0.into();
+    }
+    if !carries_created_topic(ctx.version) {
+        return result;
+    }
+    if ctx.may(Operation::DescribeConfigs, Resource::Topic(name)) {
+        let options = ctx.node.options.current();
+        let entries = describe::describe_created_topic(&created.configs, &options.layers);
+        let configs = entries.into_iter().map(|entry| {
+            CreatableTopicConfigs::default()
+                .with_name(StrBytes::from_string(entry.name))
+                .with_value(entry.value.map(StrBytes::from_string))
+                .with_read_only(entry.read_only)
+                .with_config_source(entry.source.id())
+                .with_is_sensitive(entry.sensitive)
+        });
+        result.num_partitions = created.num_partitions;
+        result.replication_factor = created.replication_factor;
+        result.configs = Some(configs.collect());
+    } else {
+        result.topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
+    }
+    result
+}
+
+fn refused_topic_result(name: &str, refusal: &Refusal) -> CreatableTopicResult {
+    CreatableTopicResult::default()
+        .with_name(topic_name(name))
+        .with_error_code(refusal.code.code())
+        .with_error_message(error_message(refusal))
+}
+
+impl Refuse for DeleteTopicsRequest {
+    type Response = DeleteTopicsResponse;
+
+    fn refuse(&self, version: i16, refusal: &Refusal) -> DeleteTopicsResponse {
+        let results = topic_refs(self, version).into_iter().map(|topic| {
+            let result = Err(refusal.clone());
+            deletion_result(version, DeleteTopicResult { topic, result }).with_error_message(None)
+        });
+        DeleteTopicsResponse::default().with_responses(results.collect())
+    }
+}
+
+pub(in crate::api) async fn delete(
+    ctx: ControllerContext,
+    request: Arc<DeleteTopicsRequest>,
+) -> Result<Reply<DeleteTopicsResponse>, Refusal> {
+    if !ctx.node.options.current().config.delete_topic_enable {
+        return Err(match ctx.version {
+            ..3 => ErrorCode::InvalidRequest.into(),
+            _ => ErrorCode::TopicDeletionDisabled.into(),
+        });
+    }
+    let topics = topic_refs(&request, ctx.version);
+    let named = topics.iter().map(|topic| (&topic.name, topic.topic_id));
+    // If all topics are invalid, their own errors take precedence over a timeout.
+    if occurring_once(named).any(|(name, id)| name.is_some() != id.is_some()) {
+        check_timeout(request.timeout_ms)?;
+    }
+    let (topics, refused) = authorize_deletions(&ctx, topics);
+    let results = match topics.is_empty() {
+        true => Vec::new(),
+        false => ctx.send_to_controller(DeleteTopics { topics }).await?,
+    };
+    let results = results.into_iter().chain(refused);
+    let results = results.map(|result| deletion_result(ctx.version, result));
+    Ok(DeleteTopicsResponse::default()
+        .with_responses(results.collect())
+        .into())
+}
+
+/// Separates the topics that the client may not delete from all others, which the controller
+/// deletes or refuses.
+fn authorize_deletions(
+    ctx: &ControllerContext,
+    topics: Vec<TopicNameOrId>,
+) -> (Vec<TopicNameOrId>, Vec<DeleteTopicResult>) {
+    if ctx.may(Operation::Delete, Resource::Cluster) {
+        return (topics, Vec::new());
+    }
+    let once: HashSet<TopicNameOrId> = occurring_once(topics.iter().cloned()).collect();
+    let (mut allowed, mut refused) = (Vec::new(), Vec::new());
+    for topic in topics {
+        match refused_deletion(ctx, &topic).filter(|_| once.contains(&topic)) {
+            Some(topic) => refused.push(DeleteTopicResult {
+                topic,
+                result: Err(ErrorCode::TopicAuthorizationFailed.into()),
+            }),
+            None => allowed.push(topic),
+        }
+    }
+    (allowed, refused)
+}
+
+/// Returns what the client may know of a topic that it may not delete; `None` if it may delete the
+/// topic, or may know that there is none.
+fn refused_deletion(ctx: &ControllerContext, topic: &TopicNameOrId) -> Option<TopicNameOrId> {
+    let topics = &ctx.image().topics;
+    let name = match (&topic.name, topic.topic_id) {
+        (Some(name), None) => name.as_str(),
+        (None, Some(id)) => &topics.topic_by_id(id)?.name,
+        (Some(_), Some(_)) | (None, None) => return None,
+    };
+    let visible = ctx.visible(Resource::Topic(name));
+    if ctx.may(Operation::Delete, Resource::Topic(name))
+        || visible && topics.topic_by_name(name).is_none()
+    {
+        return None;
+    }
+    let is_named = topic.name.is_some() || visible;
+    Some(TopicNameOrId {
+        name: is_named.then(|| name.to_owned()),
+        topic_id: topic.topic_id,
+    })
+}
+
+fn topic_refs(request: &DeleteTopicsRequest, version: i16) -> Vec<TopicNameOrId> {
+    if carries_topic_states(version) {
+        return request.topics.iter().map(topic_ref).collect();
+    }
+    let by_name = request.topic_names.iter().map(|name| TopicNameOrId {
+        name: Some(name.to_string()),
+        topic_id: None,
+    });
+    by_name.collect()
+}
+
+fn topic_ref(topic: &DeleteTopicState) -> TopicNameOrId {
+    let id = topic.topic_id;
+    TopicNameOrId {
+        name: topic.name.as_ref().map(|name| name.to_string()),
+        topic_id: (!id.is_nil()).then(|| TopicId(id.into())),
+    }
+}
+
+fn deletion_result(version: i16, deleted: DeleteTopicResult) -> DeletableTopicResult {
+    let name = deleted.topic.name.as_deref().map(topic_name);
+    let mut result = DeletableTopicResult::default();
+    if carries_topic_states(version) {
+        result.name = name;
+        result.topic_id = deleted.topic.topic_id.unwrap_or(TopicId::ZERO).0.into();
+    } else {
+        // A topic name in the response may be null only since v6.
+        result.name = Some(name.unwrap_or_default());
+    }
+    if let Err(refusal) = deleted.result {
+        result.error_code = refusal.code.code();
+        if version >= 5 {
+            result.error_message = error_message(&refusal);
+        }
+    }
+    result
+}
+
+impl Refuse for CreatePartitionsRequest {
+    type Response = CreatePartitionsResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> CreatePartitionsResponse {
+        let refused = Err(refusal.clone());
+        let topics = self.topics.iter();
+        let results = topics.map(|topic| create_partitions_result(&topic.name, &refused));
+        CreatePartitionsResponse::default().with_results(results.collect())
+    }
+}
+
+pub(in crate::api) async fn create_partitions(
+    ctx: ControllerContext,
+    request: Arc<CreatePartitionsRequest>,
+) -> Result<Reply<CreatePartitionsResponse>, Refusal> {
+    let mut times: HashMap<&str, usize> = HashMap::new();
+    for topic in &request.topics {
+        *times.entry(topic.name.as_str()).or_default() += 1;
+    }
+    let topics = request.topics.iter();
+    let once = topics.filter(|topic| times[topic.name.as_str()] == 1);
+    let (allowed, refused): (Vec<_>, Vec<_>) =
+        once.partition(|topic| ctx.may(Operation::Alter, Resource::Topic(&topic.name)));
+    if !allowed.is_empty() {
+        check_timeout(request.timeout_ms)?;
+    }
+    let node_ids = |it: &CreatePartitionsAssignment| {
+        let ids = it.broker_ids.iter();
+        ids.map(|id| NodeId(id.0)).collect()
+    };
+    let topics = allowed.into_iter().map(|topic| {
+        let assignments = topic.assignments.as_ref();
+        NewPartitions {
+            name: topic.name.to_string(),
+            count: topic.count,
+            assignments: assignments.map(|all| all.iter().map(node_ids).collect()),
+        }
+    });
+    let controller_request = CreatePartitions {
+        topics: topics.collect(),
+        validate_only: request.validate_only,
+    };
+    let mut results = match controller_request.topics.is_empty() {
+        true => Vec::new(),
+        false => ctx.send_to_controller(controller_request).await?,
+    };
+    let denied = || Err(ErrorCode::TopicAuthorizationFailed.into());
+    let refused = refused.into_iter();
+    results.extend(refused.map(|topic| (topic.name.to_string(), denied())));
+    let duplicate = || Err(invalid_request("Duplicate topic name."));
+    let twice = times.iter().filter(|(_, times)| **times > 1);
+    results.extend(twice.map(|(name, _)| ((*name).to_owned(), duplicate())));
+    let results = results.iter();
+    let results = results.map(|(name, result)| create_partitions_result(name, result));
+    Ok(CreatePartitionsResponse::default()
+        .with_results(results.collect())
+        .into())
+}
+
+fn create_partitions_result(
+    name: &str,
+    result: &Result<(), Refusal>,
+) -> CreatePartitionsTopicResult {
+    let response = CreatePartitionsTopicResult::default().with_name(topic_name(name));
+    match result {
+        Ok(()) => response,
+        Err(refusal) => response
+            .with_error_code(refusal.code.code())
+            .with_error_message(specific_error_message(refusal)),
+    }
+}

@@ -1,0 +1,285 @@
+//! The replication of the metadata log on controller listeners: Fetch, versions 4-18, and
+//! FetchSnapshot, versions 0-1, for brokers; the messages of other voters.
+//!
+//! - Fetch: the log is named by its topic id, which needs v13 · v16 the leader's address · v17 the
+//!   broker's directory id (KIP-853) · v18 the broker's high watermark (KIP-1166)
+//! - FetchSnapshot: v1 the leader's address and the broker's directory id
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kafka_protocol::messages::fetch_request::FetchPartition;
+use kafka_protocol::messages::fetch_response::{
+    FetchableTopicResponse, NodeEndpoint, PartitionData,
+};
+use kafka_protocol::messages::{
+    BrokerId, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse,
+    fetch_snapshot_request, fetch_snapshot_response as snapshot_response,
+};
+use kafka_protocol::protocol::buf::ByteBuf;
+use kafka_protocol::protocol::{Decodable, StrBytes};
+use tracing::error;
+
+use crate::api::controller::ControllerContext;
+use crate::api::serve::{Refuse, Reply};
+use crate::base::{DirectoryId, NodeId, Uuid};
+use crate::metadata::names::CLUSTER_METADATA_TOPIC;
+use crate::os::{clock, tasks};
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::voter::{VoterMessageRequest, VoterMessageResponse};
+use crate::quorum::{self, FETCH_BYTES_MAX, Fetched, QuorumView, SnapshotId};
+
+/// A Fetch request to a controller. Its response holds records, while that of a broker refers to
+/// files.
+pub(in crate::api) struct MetadataFetchRequest(FetchRequest);
+
+impl Decodable for MetadataFetchRequest {
+    fn decode<B: ByteBuf>(bytes: &mut B, version: i16) -> anyhow::Result<Self> {
+        FetchRequest::decode(bytes, version).map(Self)
+    }
+}
+
+impl Refuse for MetadataFetchRequest {
+    type Response = FetchResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> FetchResponse {
+        FetchResponse::default().with_error_code(refusal.code.code())
+    }
+}
+
+pub(in crate::api) async fn fetch(
+    ctx: ControllerContext,
+    request: Arc<MetadataFetchRequest>,
+) -> Result<Reply<FetchResponse>, Refusal> {
+    let MetadataFetchRequest(request) = &*request;
+    check_sender(&ctx, request.cluster_id.as_ref())?;
+    let topic = only(&request.topics)?;
+    let wanted = only(&topic.partitions)?;
+    if Uuid::from(topic.topic_id) != Uuid::ONE || wanted.partition != 0 {
+        return Err(ErrorCode::InvalidRequest.into());
+    }
+    let mut partition = match read_log(&ctx, request, wanted).await {
+        Ok(partition) => partition,
+        Err(code) => PartitionData::default()
+            .with_error_code(code.code())
+            .with_log_start_offset(read_from_disk(&ctx, |it| Ok(it.log_start_offset())).await?)
+            .with_high_watermark(-1),
+    };
+    let (leader, epoch, address) = current_leader(&ctx);
+    partition.current_leader.leader_id = leader;
+    partition.current_leader.leader_epoch = epoch;
+    let topic = FetchableTopicResponse::default()
+        .with_topic_id(topic.topic_id)
+        .with_partitions(vec![partition]);
+    let endpoint = address.filter(|_| ctx.version >= 17).map(|(host, port)| {
+        NodeEndpoint::default()
+            .with_node_id(leader)
+            .with_host(host)
+            .with_port(port.into())
+    });
+    Ok(FetchResponse::default()
+        .with_responses(vec![topic])
+        .with_node_endpoints(endpoint.into_iter().collect())
+        .into())
+}
+
+async fn read_log(
+    ctx: &ControllerContext,
+    request: &FetchRequest,
+    wanted: &FetchPartition,
+) -> Result<PartitionData, ErrorCode> {
+    let (offset, last_epoch, epoch) = (
+        wanted.fetch_offset,
+        wanted.last_fetched_epoch,
+        wanted.current_leader_epoch,
+    );
+    let wait = u64::try_from(request.max_wait_ms).map_err(|_| ErrorCode::InvalidRequest)?;
+    if offset < 0 || !(0..=epoch).contains(&last_epoch) {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    let quorum = &ctx.node.quorum;
+    let (mut leadership, mut committed) = (quorum.leadership(), quorum.high_watermark());
+    check_leader(ctx, epoch)?;
+    // Each version has only one of the two ids; the other is -1.
+    let observer = NodeId(request.replica_id.0.max(request.replica_state.replica_id.0));
+    quorum.record_observer(
+        observer,
+        DirectoryId(wanted.replica_directory_id.into()),
+        offset,
+    );
+    if last_epoch == epoch {
+        tokio::select! {
+            biased;
+            _ = committed.wait_for(|end| *end != offset || *end > wanted.high_watermark) => {}
+            _ = leadership.changed() => {}
+            () = ctx.node.shutdown.stopped() => {}
+            () = clock::sleep(Duration::from_millis(wait)) => {}
+        }
+    }
+    let read = move |quorum: &QuorumView| {
+        Ok((quorum.fetch(offset, last_epoch)?, quorum.log_start_offset()))
+    };
+    let (fetched, log_start_offset) = read_from_disk(ctx, read).await?;
+    check_leader(ctx, epoch)?;
+    let mut partition = PartitionData::default()
+        .with_high_watermark(*committed.borrow())
+        .with_log_start_offset(log_start_offset);
+    match fetched {
+        Fetched::Records(records) => partition.records = Some(records),
+        Fetched::Snapshot(id) => {
+            partition.snapshot_id.end_offset = id.end_offset;
+            partition.snapshot_id.epoch = id.epoch;
+        }
+        Fetched::Diverging { epoch, end_offset } => {
+            partition.diverging_epoch.epoch = epoch;
+            partition.diverging_epoch.end_offset = end_offset;
+        }
+    }
+    Ok(partition)
+}
+
+pub(in crate::api) async fn fetch_snapshot(
+    ctx: ControllerContext,
+    request: Arc<FetchSnapshotRequest>,
+) -> Result<Reply<FetchSnapshotResponse>, Refusal> {
+    check_sender(&ctx, request.cluster_id.as_ref())?;
+    let topic = only(&request.topics)?;
+    let wanted = only(&topic.partitions)?;
+    let read = match topic.name.as_str() == CLUSTER_METADATA_TOPIC && wanted.partition == 0 {
+        true => read_snapshot(&ctx, wanted, request.max_bytes).await,
+        false => Err(ErrorCode::UnknownTopicOrPartition),
+    };
+    let mut partition =
+        snapshot_response::PartitionSnapshot::default().with_index(wanted.partition);
+    match read {
+        Ok((bytes, size)) => {
+            partition.snapshot_id.end_offset = wanted.snapshot_id.end_offset;
+            partition.snapshot_id.epoch = wanted.snapshot_id.epoch;
+            partition.size = size.cast_signed();
+            partition.position = wanted.position;
+            partition.unaligned_records = bytes;
+        }
+        Err(code) => partition.error_code = code.code(),
+    }
+    let (leader, epoch, address) = current_leader(&ctx);
+    partition.current_leader.leader_id = leader;
+    partition.current_leader.leader_epoch = epoch;
+    let topic = snapshot_response::TopicSnapshot::default()
+        .with_name(topic.name.clone())
+        .with_partitions(vec![partition]);
+    let endpoint = address.filter(|_| ctx.version >= 1).map(|(host, port)| {
+        snapshot_response::NodeEndpoint::default()
+            .with_node_id(leader)
+            .with_host(host)
+            .with_port(port)
+    });
+    Ok(FetchSnapshotResponse::default()
+        .with_topics(vec![topic])
+        .with_node_endpoints(endpoint.into_iter().collect())
+        .into())
+}
+
+/// Returns a part of a snapshot and the size of the whole.
+async fn read_snapshot(
+    ctx: &ControllerContext,
+    wanted: &fetch_snapshot_request::PartitionSnapshot,
+    max_bytes: i32,
+) -> Result<(Bytes, u64), ErrorCode> {
+    check_leader(ctx, wanted.current_leader_epoch)?;
+    let id = SnapshotId {
+        end_offset: wanted.snapshot_id.end_offset,
+        epoch: wanted.snapshot_id.epoch,
+    };
+    let position = u64::try_from(wanted.position).unwrap_or(u64::MAX);
+    let most = u64::try_from(max_bytes.min(FETCH_BYTES_MAX)).unwrap_or(0);
+    let read = read_from_disk(ctx, move |quorum| quorum.read_snapshot(id, position, most)).await?;
+    // The snapshot at offset 0 comes from formatting and is not replicated.
+    match read.filter(|_| id.end_offset > 0) {
+        None => Err(ErrorCode::SnapshotNotFound),
+        Some((_, size)) if position >= size => Err(ErrorCode::PositionOutOfRange),
+        Some(read) => Ok(read),
+    }
+}
+
+impl Refuse for VoterMessageRequest {
+    type Response = VoterMessageResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> VoterMessageResponse {
+        VoterMessageResponse {
+            error_code: refusal.code.code(),
+            content: refusal.message_or_default().to_owned().into(),
+        }
+    }
+}
+
+pub(in crate::api) async fn voter_message(
+    ctx: ControllerContext,
+    request: Arc<VoterMessageRequest>,
+) -> Result<Reply<VoterMessageResponse>, Refusal> {
+    ctx.authorize_node()?;
+    let (peer, connection) = (ctx.session.peer, ctx.session.end.watch());
+    let quorum = &ctx.node.quorum;
+    let response = quorum.handle_voter_request(request.0.clone(), peer, connection);
+    let content = response
+        .await
+        .map_err(|reason| Refusal::new(ErrorCode::InvalidRequest, reason.message_for_sender()))?;
+    Ok(VoterMessageResponse {
+        error_code: 0,
+        content,
+    }
+    .into())
+}
+
+fn check_sender(ctx: &ControllerContext, cluster_id: Option<&StrBytes>) -> Result<(), Refusal> {
+    ctx.authorize_node()?;
+    match cluster_id.is_none_or(|id| id.as_str() == ctx.node.cluster_id) {
+        true => Ok(()),
+        false => Err(ErrorCode::InconsistentClusterId.into()),
+    }
+}
+
+fn check_leader(ctx: &ControllerContext, epoch: i32) -> Result<(), ErrorCode> {
+    let leadership = *ctx.node.quorum.leadership().borrow();
+    match epoch.cmp(&leadership.epoch.0) {
+        Ordering::Less => Err(ErrorCode::FencedLeaderEpoch),
+        Ordering::Greater => Err(ErrorCode::UnknownLeaderEpoch),
+        Ordering::Equal if leadership.leader == Some(ctx.node.node_id) => Ok(()),
+        Ordering::Equal => Err(ErrorCode::NotLeaderOrFollower),
+    }
+}
+
+/// The id, the epoch and the address of the leader; the id is -1 if there is none.
+fn current_leader(ctx: &ControllerContext) -> (BrokerId, i32, Option<(StrBytes, u16)>) {
+    let quorum = &ctx.node.quorum;
+    let location = quorum.location().borrow().clone();
+    match location {
+        Some(leader) => {
+            let address = (leader.address.host.into(), leader.address.port);
+            (BrokerId(leader.id.0), leader.epoch.0, Some(address))
+        }
+        None => (BrokerId(-1), quorum.leadership().borrow().epoch.0, None),
+    }
+}
+
+async fn read_from_disk<T: Send + 'static>(
+    ctx: &ControllerContext,
+    read: impl FnOnce(&QuorumView) -> Result<T, quorum::Fault> + Send + 'static,
+) -> Result<T, ErrorCode> {
+    let quorum = ctx.node.quorum.clone();
+    let result = tasks::spawn_blocking(move || read(&quorum)).await;
+    result
+        .unwrap_or(Err(quorum::Fault::Ended))
+        .map_err(|fault| {
+            error!(%fault, "the metadata log cannot be read for a broker");
+            ErrorCode::UnknownServerError
+        })
+}
+
+fn only<T>(items: &[T]) -> Result<&T, ErrorCode> {
+    match items {
+        [item] => Ok(item),
+        _ => Err(ErrorCode::InvalidRequest),
+    }
+}

@@ -1,0 +1,13 @@
+//! The handlers that describe the cluster, and those with which its nodes work together.
+//!
+//! - `metadata`: describes brokers, topics and partitions to clients.
+//! - `quorum`: describes the quorum, updates features and unregisters brokers.
+//! - `registration`: nodes register with the controller and send heartbeats.
+//! - `replica_changes`: brokers report ISR changes and the directories of their replicas.
+//! - `metadata_log`: replicates the metadata log.
+
+pub(super) mod metadata;
+pub(super) mod metadata_log;
+pub(super) mod quorum;
+pub(super) mod registration;
+pub(super) mod replica_changes;

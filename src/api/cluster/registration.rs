@@ -1,0 +1,126 @@
+//! BrokerRegistration: versions 0-4. BrokerHeartbeat: versions 0-1. ControllerRegistration:
+//! version 0.
+//!
+//! - BrokerRegistration: v1 migration from ZooKeeper · v2 log directories (KIP-858) · v3 the epoch
+//!   of the last clean shutdown (KIP-966) · v4 features whose lowest level is 0
+//! - BrokerHeartbeat: v1 failed log directories (KIP-858)
+
+use std::sync::Arc;
+
+use kafka_protocol::messages::{
+    BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest,
+    BrokerRegistrationResponse, ControllerRegistrationRequest, ControllerRegistrationResponse,
+};
+use tracing::warn;
+
+use crate::api::controller::ControllerContext;
+use crate::api::serve::Reply;
+use crate::base::{DirectoryId, LockId, NodeId};
+use crate::controller::requests::{Heartbeat, RegisterBroker, RegisterController};
+use crate::metadata::record::{Endpoint, FeatureRange};
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::tags;
+
+/// Converts the listeners and features of a registration. Both requests have the same fields in
+/// different types.
+macro_rules! endpoints_and_features {
+    ($request:ident) => {{
+        let endpoints = $request.listeners.iter().map(|listener| Endpoint {
+            name: listener.name.to_string(),
+            host: listener.host.to_string(),
+            port: listener.port,
+            security_protocol: listener.security_protocol,
+        });
+        let features = $request.features.iter().map(|feature| FeatureRange {
+            name: feature.name.to_string(),
+            min_supported_version: feature.min_supported_version,
+            max_supported_version: feature.max_supported_version,
+        });
+        (endpoints.collect(), features.collect())
+    }};
+}
+
+pub(in crate::api) async fn register_broker(
+    ctx: ControllerContext,
+    request: Arc<BrokerRegistrationRequest>,
+) -> Result<Reply<BrokerRegistrationResponse>, Refusal> {
+    ctx.authorize_node()?;
+    let (endpoints, features) = endpoints_and_features!(request);
+    let broker_id = node_id(request.broker_id.0)?;
+    let registration = RegisterBroker {
+        cluster_id: request.cluster_id.to_string(),
+        broker_id,
+        incarnation_id: request.incarnation_id.into(),
+        endpoints,
+        features,
+        rack: request.rack.as_ref().map(ToString::to_string),
+        is_migrating_zk_broker: request.is_migrating_zk_broker,
+        directories: directory_ids(&request.log_dirs),
+        previous_broker_epoch: request.previous_broker_epoch,
+        known_broker_epoch: tags::read_i64(
+            &request.unknown_tagged_fields,
+            tags::KNOWN_BROKER_EPOCH,
+        ),
+        held_lock: tags::read_i64(&request.unknown_tagged_fields, tags::HELD_LOCK).map(LockId),
+    };
+    let epoch = ctx.controller.active.send(registration).await;
+    // The response has no field for the reason. The two exceptions are part of a normal start.
+    if let Err(refusal) = &epoch
+        && ![ErrorCode::NotController, ErrorCode::StaleBrokerEpoch].contains(&refusal.code)
+    {
+        let (listener, peer) = (&ctx.session.listener, ctx.session.peer);
+        warn!(%listener, %peer, broker = %broker_id, %refusal, "the registration of a broker is refused");
+    }
+    Ok(BrokerRegistrationResponse::default()
+        .with_broker_epoch(epoch?)
+        .into())
+}
+
+pub(in crate::api) async fn register_controller(
+    ctx: ControllerContext,
+    request: Arc<ControllerRegistrationRequest>,
+) -> Result<Reply<ControllerRegistrationResponse>, Refusal> {
+    ctx.authorize_node()?;
+    let (endpoints, features) = endpoints_and_features!(request);
+    let registration = RegisterController {
+        controller_id: node_id(request.controller_id)?,
+        incarnation_id: request.incarnation_id.into(),
+        zk_migration_ready: request.zk_migration_ready,
+        endpoints,
+        features,
+    };
+    ctx.controller.active.send(registration).await?;
+    Ok(ControllerRegistrationResponse::default().into())
+}
+
+pub(in crate::api) async fn heartbeat(
+    ctx: ControllerContext,
+    request: Arc<BrokerHeartbeatRequest>,
+) -> Result<Reply<BrokerHeartbeatResponse>, Refusal> {
+    ctx.authorize_node()?;
+    let heartbeat = Heartbeat {
+        broker_id: NodeId(request.broker_id.0),
+        broker_epoch: request.broker_epoch,
+        metadata_offset: request.current_metadata_offset,
+        want_fence: request.want_fence,
+        want_shut_down: request.want_shut_down,
+        offline_directories: directory_ids(&request.offline_log_dirs),
+    };
+    let reply = ctx.controller.active.send(heartbeat).await?;
+    Ok(BrokerHeartbeatResponse::default()
+        .with_is_caught_up(reply.is_caught_up)
+        .with_is_fenced(reply.is_fenced)
+        .with_should_shut_down(reply.should_shut_down)
+        .into())
+}
+
+/// Negative ids mean "no node" in the metadata.
+fn node_id(id: i32) -> Result<NodeId, ErrorCode> {
+    (id >= 0)
+        .then_some(NodeId(id))
+        .ok_or(ErrorCode::InvalidRegistration)
+}
+
+fn directory_ids(ids: &[uuid::Uuid]) -> Vec<DirectoryId> {
+    ids.iter().map(|id| DirectoryId((*id).into())).collect()
+}

@@ -1,0 +1,250 @@
+//! Fetch: versions 4-18.
+//!
+//! - A fetch waits until `min_bytes` are available or `max_wait_ms` has passed. The first partition
+//!   with records returns at least one whole batch. Records are sent as slices of log files, which
+//!   end at the offset up to which the client may read.
+//! - The fetch offsets of a follower acknowledge the records below them, before its request waits.
+//! - Partitions are in the order of the request or of the fetch session; refused ones come last.
+//! - v5 log start offset · v7 sessions (KIP-227) · v9 leader epochs (KIP-320) · v11 racks (KIP-392)
+//!   · v12 diverging epochs (KIP-595) · v13 topic ids (KIP-516) · v15 replica state (KIP-903) · v16
+//!   the new leader (KIP-951) · v17 directory ids (KIP-853) · v18 a follower's high watermark
+//!   (KIP-1166)
+
+mod partitions;
+mod read;
+mod response;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures_util::future::OptionFuture;
+use kafka_protocol::messages::{FetchRequest, FetchResponse};
+use tokio::sync::Notify;
+
+use crate::api::context::RequestContext;
+use crate::api::serve::{Refuse, Reply};
+use crate::api::state::fetch_session::{FetchContext, SessionUse};
+use crate::base::NodeId;
+use crate::os::clock;
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::fetch::FetchResponseFrame;
+use crate::replica::partition::FetchIsolation;
+use partitions::{FetchLimits, ResolvedPartition};
+use read::PartitionResult;
+
+pub(super) fn carries_topic_ids(version: i16) -> bool {
+    version >= 13
+}
+
+fn carries_log_start_offset(version: i16) -> bool {
+    version >= 5
+}
+
+fn carries_replica_state(version: i16) -> bool {
+    version >= 15
+}
+
+fn carries_current_leader(version: i16) -> bool {
+    version >= 16
+}
+
+fn knows_storage_error(version: i16) -> bool {
+    version >= 6
+}
+
+const CONSUMER_REPLICA_ID: i32 = -1;
+/// The replica id of a consumer that may read from any replica (ReplicaVerificationTool).
+const DEBUGGING_REPLICA_ID: i32 = -2;
+
+impl Refuse for FetchRequest {
+    type Response = FetchResponseFrame;
+
+    fn refuse(&self, version: i16, refusal: &Refusal) -> FetchResponseFrame {
+        let mut refused = if carries_topic_ids(version) {
+            error_response(refusal.code)
+        } else {
+            response::fail_every_partition(self, refusal.code)
+        };
+        refused.response.session_id = self.session_id;
+        refused
+    }
+}
+
+/// A response with an error for the whole request, without topics.
+fn error_response(code: ErrorCode) -> FetchResponseFrame {
+    FetchResponseFrame {
+        response: FetchResponse::default().with_error_code(code.code()),
+        records: Vec::new(),
+    }
+}
+
+/// The kind of client that sent a fetch request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FetchClient {
+    Consumer(FetchIsolation),
+    DebuggingConsumer(FetchIsolation),
+    Follower { id: NodeId, broker_epoch: i64 },
+}
+
+impl FetchClient {
+    fn from_request(request: &FetchRequest, version: i16) -> Result<Self, Refusal> {
+        let id = if carries_replica_state(version) {
+            request.replica_state.replica_id.0
+        } else {
+            request.replica_id.0
+        };
+        // As in Kafka, an invalid isolation level fails even for clients that do not use it.
+        let isolation = match request.isolation_level {
+            0 => FetchIsolation::HighWatermark,
+            1 => FetchIsolation::TxnCommitted,
+            _ => return Err(ErrorCode::UnknownServerError.into()),
+        };
+        Ok(match id {
+            DEBUGGING_REPLICA_ID => Self::DebuggingConsumer(isolation),
+            id if id <= CONSUMER_REPLICA_ID => Self::Consumer(isolation),
+            id => Self::Follower {
+                id: NodeId(id),
+                broker_epoch: request.replica_state.replica_epoch,
+            },
+        })
+    }
+
+    /// The offset up to which this client may read.
+    pub(super) fn isolation(self) -> FetchIsolation {
+        match self {
+            Self::Consumer(isolation) | Self::DebuggingConsumer(isolation) => isolation,
+            Self::Follower { .. } => FetchIsolation::LogEnd,
+        }
+    }
+
+    pub(super) fn is_follower(self) -> bool {
+        matches!(self, Self::Follower { .. })
+    }
+}
+
+/// A fetch request that is waiting for records.
+struct PendingFetch {
+    ctx: RequestContext,
+    client: FetchClient,
+    limits: FetchLimits,
+    max_wait_ms: i32,
+    partitions: Vec<ResolvedPartition>,
+    session_use: SessionUse,
+}
+
+/// Returns records of partitions, and waits for new ones if there are too few.
+pub(in crate::api) async fn fetch(
+    ctx: RequestContext,
+    request: Arc<FetchRequest>,
+) -> Result<Reply<FetchResponseFrame>, Refusal> {
+    let by_id = carries_topic_ids(ctx.version);
+    let requested = partitions::requested_partitions(&ctx, &request);
+    let sessions = &ctx.broker.fetch_sessions;
+    let now = clock::now();
+    let opened = sessions.new_context(&request, by_id, requested, ctx.image(), now);
+    let FetchContext {
+        partitions,
+        session_use,
+    } = match opened {
+        Ok(opened) => opened,
+        Err(code) => return Ok(error_response(code).into()),
+    };
+    let client = FetchClient::from_request(&request, ctx.version)?;
+    let options = ctx.node.options.current();
+    let limits = FetchLimits::from_request(&request, options.config.fetch_max_bytes);
+    let fetch = PendingFetch {
+        partitions: partitions::resolve_partitions(&ctx, client, partitions),
+        ctx,
+        client,
+        limits,
+        max_wait_ms: request.max_wait_ms,
+        session_use,
+    };
+    let outcomes = read::read_partitions(&fetch.partitions, client, limits, Some(now)).await;
+    if fetch.can_respond(&outcomes) {
+        return Ok(Reply::Now(fetch.into_response(outcomes)));
+    }
+    let in_order = fetch.session_use.is_existing();
+    let waiting = Box::pin(fetch.wait_for_records(sum_of_log_starts(&outcomes)));
+    Ok(if in_order {
+        Reply::PendingInOrder(waiting)
+    } else {
+        Reply::Pending(waiting)
+    })
+}
+
+impl PendingFetch {
+    /// Reads again whenever a partition changes, until there are enough bytes or the time is over.
+    /// A follower also gets a new log start offset at once, because DeleteRecords waits for it.
+    async fn wait_for_records(mut self, log_starts: i64) -> FetchResponseFrame {
+        let deadline = self.deadline();
+        let waker = Arc::new(Notify::new());
+        let partitions = self.partitions.iter();
+        let replicas = partitions.filter_map(|partition| partition.replica.as_ref().ok());
+        let waiting = replicas.map(|replica| match self.client.is_follower() {
+            true => replica.log_end_waiters().register(&waker),
+            false => replica.waiters().register(&waker),
+        });
+        let _registrations: Vec<_> = waiting.collect();
+        let parked = self.session_use.parked_changes();
+        let mut late = false;
+        loop {
+            // The waker is registered before this read, so that no append in between is missed.
+            let outcomes =
+                read::read_partitions(&self.partitions, self.client, self.limits, None).await;
+            let has_new_start =
+                self.client.is_follower() && sum_of_log_starts(&outcomes) != log_starts;
+            if late || has_new_start || self.can_respond(&outcomes) {
+                return self.into_response(outcomes);
+            }
+            tokio::select! {
+                biased;
+                Some(()) = OptionFuture::from(parked.as_ref().map(|it| it.wait_for_any())) => {
+                    let changed = self.session_use.unpark_changed();
+                    self.partitions.extend(partitions::resolve_partitions(&self.ctx, self.client, changed));
+                    // The waker is not registered with these partitions, so the wait ends here.
+                    late = true;
+                }
+                () = waker.notified() => {}
+                () = clock::sleep_until(deadline) => late = true,
+                () = self.ctx.node.shutdown.stopped() => late = true,
+            }
+        }
+    }
+
+    fn deadline(&self) -> Instant {
+        let wait = u64::try_from(self.max_wait_ms).unwrap_or(0);
+        clock::now() + Duration::from_millis(wait)
+    }
+
+    /// Whether the response can be sent without more records (ReplicaManager.fetchMessages).
+    fn can_respond(&self, results: &[PartitionResult]) -> bool {
+        self.max_wait_ms <= 0
+            || has_min_bytes(results, self.limits.min_bytes)
+            || (self.partitions.iter().all(ResolvedPartition::is_refused)
+                && self.session_use.parked_changes().is_none())
+            || results.iter().any(|outcome| outcome.must_respond)
+    }
+
+    fn into_response(self, results: Vec<PartitionResult>) -> FetchResponseFrame {
+        let (ctx, session_use) = (&self.ctx, &self.session_use);
+        let is_follower = self.client.is_follower();
+        response::build_response(ctx, self.partitions, results, session_use, is_follower)
+    }
+}
+
+/// A number that changes with any log start offset, since those of a leader only rise.
+fn sum_of_log_starts(results: &[PartitionResult]) -> i64 {
+    let starts = results.iter().map(|outcome| outcome.data.log_start_offset);
+    starts.fold(0, i64::wrapping_add)
+}
+
+/// Whether at least `min_bytes` of records were read or are available.
+fn has_min_bytes(results: &[PartitionResult], min_bytes: i32) -> bool {
+    let Ok(least) = usize::try_from(min_bytes) else {
+        return true;
+    };
+    let sent: usize = results.iter().map(PartitionResult::record_bytes).sum();
+    let available = results.iter().map(|outcome| outcome.available_bytes);
+    sent >= least || available.fold(0, usize::saturating_add) >= least
+}

@@ -1,0 +1,156 @@
+//! The partitions of a fetch request, and the limits for the size of its response.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use kafka_protocol::messages::FetchRequest;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+
+use super::{FetchClient, carries_topic_ids};
+use crate::api::context::RequestContext;
+use crate::api::state::fetch_session::requested::{
+    FetchPosition, PartitionKey, RequestedPartition, TopicKey,
+};
+use crate::base::TopicId;
+use crate::protocol::error::ErrorCode;
+use crate::replica::partition::Partition;
+use crate::security::acl::{Operation, Resource};
+
+/// The limits for the number of record bytes in one response.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FetchLimits {
+    pub(super) min_bytes: i32,
+    /// With a negative limit the first partition that has records fails, as in Kafka.
+    pub(super) max_bytes: i32,
+}
+
+impl FetchLimits {
+    /// Returns the limits of a request, reduced to `fetch.max.bytes`.
+    pub(super) fn from_request(request: &FetchRequest, fetch_max_bytes: i32) -> Self {
+        let max_bytes = request.max_bytes.min(fetch_max_bytes);
+        Self {
+            min_bytes: request.min_bytes.min(max_bytes),
+            max_bytes,
+        }
+    }
+}
+
+/// Returns the partitions of a request. The last entry replaces earlier ones of the same partition.
+pub(super) fn requested_partitions(
+    ctx: &RequestContext,
+    request: &FetchRequest,
+) -> Vec<RequestedPartition> {
+    let count = request.topics.iter().map(|topic| topic.partitions.len());
+    let count = count.sum();
+    let mut requested: Vec<RequestedPartition> = Vec::with_capacity(count);
+    let mut indexes = HashMap::new();
+    for topic in &request.topics {
+        let (key, name) = topic_key_and_name(ctx, topic);
+        for partition in &topic.partitions {
+            let index = partition.partition;
+            let topic = key.clone();
+            let partition = RequestedPartition {
+                key: PartitionKey { topic, index },
+                topic_name: name.clone(),
+                position: fetch_position(partition),
+            };
+            let next = requested.len();
+            // Most requests have a single partition, which needs no search for duplicates.
+            let index = match count {
+                1 => 0,
+                _ => *indexes.entry(partition.key.clone()).or_insert(next),
+            };
+            match requested.get_mut(index) {
+                Some(earlier) => *earlier = partition,
+                None => requested.push(partition),
+            }
+        }
+    }
+    requested
+}
+
+fn fetch_position(partition: &FetchPartition) -> FetchPosition {
+    FetchPosition {
+        fetch_offset: partition.fetch_offset,
+        log_start_offset: partition.log_start_offset,
+        current_leader_epoch: partition.current_leader_epoch,
+        last_fetched_epoch: partition.last_fetched_epoch,
+        max_bytes: partition.partition_max_bytes,
+    }
+}
+
+fn topic_key_and_name(ctx: &RequestContext, topic: &FetchTopic) -> (TopicKey, Option<Arc<str>>) {
+    let topics = &ctx.image().topics;
+    if carries_topic_ids(ctx.version) {
+        let id = TopicId(topic.topic_id.into());
+        let name = topics.topic_by_id(id).map(|topic| topic.name.clone());
+        return (TopicKey::Id(id), name);
+    }
+    let known = topics.topic_by_name(topic.topic.as_str());
+    let known = known.map(|topic| topic.name.clone());
+    let name = known.unwrap_or_else(|| Arc::from(topic.topic.as_str()));
+    (TopicKey::Name(name.clone()), Some(name))
+}
+
+/// A requested partition together with its replica on this node.
+#[derive(Clone)]
+pub(super) struct ResolvedPartition {
+    pub(super) requested: RequestedPartition,
+    /// The replica on this node, or the error if there is none.
+    pub(super) replica: Result<Arc<Partition>, ErrorCode>,
+}
+
+impl ResolvedPartition {
+    /// Whether the client may not read the partition, or the cluster has no such partition. Its
+    /// error does not end the wait for records of other partitions (KafkaApis.handleFetchRequest).
+    pub(super) fn is_refused(&self) -> bool {
+        matches!(
+            self.replica,
+            Err(ErrorCode::UnknownTopicId
+                | ErrorCode::UnknownTopicOrPartition
+                | ErrorCode::TopicAuthorizationFailed)
+        )
+    }
+}
+
+/// Finds the replicas of the requested partitions, and moves refused partitions to the end.
+pub(super) fn resolve_partitions(
+    ctx: &RequestContext,
+    client: FetchClient,
+    requested: Vec<RequestedPartition>,
+) -> Vec<ResolvedPartition> {
+    let resolved = requested.into_iter().map(|requested| ResolvedPartition {
+        replica: find_replica(ctx, client, &requested),
+        requested,
+    });
+    let mut partitions: Vec<ResolvedPartition> = resolved.collect();
+    partitions.sort_by_key(ResolvedPartition::is_refused);
+    partitions
+}
+
+fn find_replica(
+    ctx: &RequestContext,
+    client: FetchClient,
+    requested: &RequestedPartition,
+) -> Result<Arc<Partition>, ErrorCode> {
+    let is_follower = client.is_follower();
+    if is_follower && !ctx.may(Operation::ClusterAction, Resource::Cluster) {
+        return Err(ErrorCode::TopicAuthorizationFailed);
+    }
+    let Some(name) = &requested.topic_name else {
+        return Err(ErrorCode::UnknownTopicId);
+    };
+    if !is_follower {
+        ctx.authorize(Operation::Read, Resource::Topic(name))?;
+    }
+    let index = requested.key.index;
+    let topic = ctx.image().topics.topic_by_name(name);
+    let topic = topic
+        .filter(|topic| topic.partitions.contains_key(&index))
+        .ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    if matches!(requested.key.topic, TopicKey::Id(id) if id != topic.id) {
+        // The name belongs to a newer topic: the session's topic was deleted and created again.
+        return Err(ErrorCode::InconsistentTopicId);
+    }
+    Ok(ctx.broker.replicas.hosted_partition(topic.id, index)?)
+}

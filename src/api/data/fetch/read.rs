@@ -1,0 +1,242 @@
+//! Reads the requested partitions; each returns a slice of its log or an error.
+
+use std::time::Instant;
+
+use bytes::Bytes;
+use kafka_protocol::messages::fetch_response::{AbortedTransaction, EpochEndOffset, PartitionData};
+
+use super::FetchClient;
+use super::partitions::{FetchLimits, ResolvedPartition};
+use crate::api::state::fetch_session::requested::{FetchPosition, RequestedPartition};
+use crate::base::LeaderEpoch;
+use crate::log::read::{LogSlice, LookupResult, ReadRange, ReadableBytes};
+use crate::protocol::chunk::FileSlice;
+use crate::protocol::error::ErrorCode;
+use crate::replica::follower_progress::FollowerFetch;
+use crate::replica::partition::{FetchIsolation, LogOffsetSnapshot, Partition};
+
+/// The result of reading one partition.
+pub(super) struct PartitionResult {
+    pub(super) data: PartitionData,
+    pub(super) records: Option<FileSlice>,
+    /// The record bytes that this partition could return, up to its own limit. They count towards
+    /// `min_bytes` even if the response has no space for them (DelayedFetch.tryComplete).
+    pub(super) available_bytes: usize,
+    /// Whether the response must be sent at once: after an error, with a diverging epoch, or with
+    /// records from an older segment than the active one.
+    pub(super) must_respond: bool,
+}
+
+impl PartitionResult {
+    pub(super) fn record_bytes(&self) -> usize {
+        self.records.as_ref().map_or(0, |slice| slice.len)
+    }
+
+    fn new(index: i32) -> Self {
+        Self {
+            data: PartitionData::default()
+                .with_partition_index(index)
+                .with_aborted_transactions(None)
+                .with_records(Some(Bytes::new())),
+            records: None,
+            available_bytes: 0,
+            must_respond: false,
+        }
+    }
+
+    /// The result of a failed read, with all offsets -1 (FetchResponse.partitionResponse).
+    pub(super) fn error(index: i32, code: ErrorCode) -> Self {
+        let mut outcome = Self::new(index);
+        outcome.must_respond = true;
+        outcome.data.error_code = code.code();
+        outcome.data.high_watermark = -1;
+        outcome.data.last_stable_offset = -1;
+        outcome.data.log_start_offset = -1;
+        outcome
+    }
+
+    fn success(index: i32, offsets: &LogOffsetSnapshot) -> Self {
+        let mut outcome = Self::new(index);
+        outcome.data.high_watermark = offsets.high_watermark;
+        outcome.data.last_stable_offset = offsets.last_stable_offset;
+        outcome.data.log_start_offset = offsets.log_start_offset;
+        outcome
+    }
+
+    /// Sets the number of available bytes, which counts up to `max_bytes`.
+    fn set_available(&mut self, readable: ReadableBytes, max_bytes: i32) {
+        let most = usize::try_from(max_bytes).unwrap_or(0);
+        let bytes = usize::try_from(readable.bytes).unwrap_or(usize::MAX);
+        self.available_bytes = bytes.min(most);
+        self.must_respond = readable.on_older_segment;
+    }
+}
+
+/// Reads all partitions in order, within the limits of the request. The first read of a request
+/// has the time when it was `received`, and records the positions of a follower.
+pub(super) async fn read_partitions(
+    partitions: &[ResolvedPartition],
+    client: FetchClient,
+    limits: FetchLimits,
+    received: Option<Instant>,
+) -> Vec<PartitionResult> {
+    let mut left = limits.max_bytes;
+    let mut min_one = true;
+    let mut outcomes = Vec::with_capacity(partitions.len());
+    for partition in partitions {
+        let requested = &partition.requested;
+        let index = requested.key.index;
+        let outcome = match &partition.replica {
+            Ok(replica) => read_partition(requested, replica, client, left, min_one, received)
+                .await
+                .unwrap_or_else(|code| PartitionResult::error(index, code)),
+            Err(code) if partition.is_refused() => refused_partition(index, *code),
+            Err(code) => PartitionResult::error(index, *code),
+        };
+        let len = outcome.record_bytes();
+        let read = i32::try_from(len).unwrap_or(i32::MAX);
+        left = left.saturating_sub(read).max(0);
+        min_one &= len == 0;
+        outcomes.push(outcome);
+    }
+    outcomes
+}
+
+/// The result for a refused partition, which does not end the wait for records of others.
+fn refused_partition(index: i32, code: ErrorCode) -> PartitionResult {
+    let mut outcome = PartitionResult::error(index, code);
+    outcome.must_respond = false;
+    outcome.data.aborted_transactions = Some(Vec::new());
+    outcome
+}
+
+async fn read_partition(
+    requested: &RequestedPartition,
+    partition: &Partition,
+    reader: FetchClient,
+    bytes_left: i32,
+    must_return_a_batch: bool,
+    received: Option<Instant>,
+) -> Result<PartitionResult, ErrorCode> {
+    let position = &requested.position;
+    let epoch = check_access(partition, reader, position.current_leader_epoch)?;
+    let max_bytes = usize::try_from(position.max_bytes.min(bytes_left));
+    let diverging = diverging_epoch(position, partition)?;
+    if let (FetchClient::Follower { id, broker_epoch }, Some(received), None) =
+        (reader, received, &diverging)
+    {
+        let log = partition.reader();
+        if !(log.log_start_offset()..=log.log_end_offset()).contains(&position.fetch_offset) {
+            return Err(ErrorCode::OffsetOutOfRange);
+        }
+        let fetch = FollowerFetch {
+            follower: id,
+            broker_epoch,
+            log_start_offset: position.log_start_offset,
+            log_end_offset: position.fetch_offset,
+            received,
+        };
+        partition.record_follower_fetch(&fetch, epoch)?;
+    }
+    let offsets = partition.offsets();
+    let mut outcome = PartitionResult::success(requested.key.index, &offsets);
+    if let Some(diverging) = diverging {
+        outcome.data.diverging_epoch = diverging;
+        outcome.must_respond = true;
+        return Ok(outcome);
+    }
+    let isolation = reader.isolation();
+    let want = ReadRange {
+        offset: position.fetch_offset,
+        end_offset: offsets.end_offset(isolation),
+        max_bytes: max_bytes.unwrap_or(0),
+        min_one_batch: must_return_a_batch,
+    };
+    match partition.locate_records(want).await? {
+        LookupResult::OutOfRange => Err(ErrorCode::OffsetOutOfRange),
+        LookupResult::Empty => {
+            if isolation == FetchIsolation::TxnCommitted {
+                outcome.data.aborted_transactions = Some(Vec::new());
+            }
+            Ok(outcome)
+        }
+        // As in Kafka, a negative size is an error only if there are records (LogSegment.read).
+        LookupResult::Slice(_) | LookupResult::TooLarge(_) if max_bytes.is_err() => {
+            Err(ErrorCode::UnknownServerError)
+        }
+        LookupResult::TooLarge(readable) => {
+            outcome.set_available(readable, position.max_bytes);
+            Ok(outcome)
+        }
+        LookupResult::Slice(slice) => {
+            if isolation == FetchIsolation::TxnCommitted {
+                let aborted = aborted_transactions(partition, position.fetch_offset, &slice);
+                outcome.data.aborted_transactions = Some(aborted.await?);
+            }
+            outcome.set_available(slice.readable, position.max_bytes);
+            outcome.records = Some(FileSlice {
+                file: slice.file,
+                position: slice.position,
+                len: slice.len,
+            });
+            Ok(outcome)
+        }
+    }
+}
+
+/// Returns the current leader epoch if the client may read from this replica.
+fn check_access(
+    partition: &Partition,
+    reader: FetchClient,
+    epoch: i32,
+) -> Result<LeaderEpoch, ErrorCode> {
+    let role = match reader {
+        FetchClient::DebuggingConsumer(_) => partition.check_leader_epoch(epoch)?,
+        FetchClient::Consumer(_) | FetchClient::Follower { .. } => partition.check_leader(epoch)?,
+    };
+    if let FetchClient::Follower { id, .. } = reader
+        && (id == role.leader || !role.replicas.contains(&id))
+    {
+        // A new follower may know its role before this leader does. It retries after this error
+        // (Partition.followerReplicaOrThrow).
+        return Err(match epoch {
+            0.. => ErrorCode::UnknownLeaderEpoch,
+            _ => ErrorCode::NotLeaderOrFollower,
+        });
+    }
+    Ok(role.leader_epoch)
+}
+
+/// Returns the last leader epoch that the client's log shares with this one, if they diverge.
+fn diverging_epoch(
+    position: &FetchPosition,
+    partition: &Partition,
+) -> Result<Option<EpochEndOffset>, ErrorCode> {
+    let epoch = position.last_fetched_epoch;
+    if epoch < 0 {
+        return Ok(None);
+    }
+    let log = partition.reader();
+    let end = log.end_offset_of_epoch(LeaderEpoch(epoch));
+    let (end_epoch, end_offset) = (end.epoch.0, end.end_offset);
+    if end_offset < 0 || end_epoch < 0 || position.fetch_offset < log.log_start_offset() {
+        return Err(ErrorCode::OffsetOutOfRange);
+    }
+    let diverges = end_epoch < epoch || end_offset < position.fetch_offset;
+    let shared = EpochEndOffset::default().with_epoch(end_epoch);
+    Ok(diverges.then(|| shared.with_end_offset(end_offset)))
+}
+
+async fn aborted_transactions(
+    partition: &Partition,
+    offset: i64,
+    slice: &LogSlice,
+) -> Result<Vec<AbortedTransaction>, ErrorCode> {
+    let found = partition.aborted_transactions(offset, slice).await?;
+    let list = found.into_iter().map(|txn| {
+        AbortedTransaction::default()
+            .with_producer_id(txn.producer_id.into())
+            .with_first_offset(txn.first_offset)
+    });
+    Ok(list.collect())
+}

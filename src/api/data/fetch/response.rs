@@ -1,0 +1,187 @@
+//! Builds the Fetch response from the results of all partitions: grouped by topic, with the current
+//! leader of moved partitions, and without partitions that have not changed in a fetch session.
+
+use std::sync::Arc;
+
+use kafka_protocol::messages::fetch_response::{
+    FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
+};
+use kafka_protocol::messages::{BrokerId, FetchResponse};
+use kafka_protocol::protocol::StrBytes;
+use parking_lot::Mutex;
+
+use super::partitions::ResolvedPartition;
+use super::read::PartitionResult;
+use super::{carries_current_leader, carries_log_start_offset, knows_storage_error};
+use crate::api::context::RequestContext;
+use crate::api::state::fetch_session::requested::TopicKey;
+use crate::api::state::fetch_session::{FetchSession, NO_SESSION, SessionUse};
+use crate::api::text::topic_name;
+use crate::base::NodeId;
+use crate::os::clock;
+use crate::protocol::error::ErrorCode;
+use crate::protocol::fetch::FetchResponseFrame;
+
+/// Builds the response and updates the fetch session.
+pub(super) fn build_response(
+    ctx: &RequestContext,
+    partitions: Vec<ResolvedPartition>,
+    results: Vec<PartitionResult>,
+    session_use: &SessionUse,
+    is_follower: bool,
+) -> FetchResponseFrame {
+    let mut read: Vec<(ResolvedPartition, PartitionResult)> =
+        partitions.into_iter().zip(results).collect();
+    let mut leaders = Vec::new();
+    for (partition, outcome) in &mut read {
+        adapt_to_version(ctx.version, &mut outcome.data);
+        if carries_current_leader(ctx.version) {
+            leaders.extend(add_current_leader(ctx, partition, &mut outcome.data));
+        }
+    }
+    let session_id = match session_use {
+        SessionUse::Sessionless => NO_SESSION,
+        SessionUse::New => open_session(ctx, &read, is_follower),
+        SessionUse::Existing { session, epoch } => {
+            match continue_session(session, *epoch, &mut read, is_follower) {
+                Ok(id) => id,
+                Err(refused) => return refused,
+            }
+        }
+    };
+    let mut frame = group_by_topic(read);
+    frame.response.session_id = session_id;
+    frame.response.node_endpoints = leader_endpoints(ctx, &leaders);
+    frame
+}
+
+/// Replaces values that older versions of the response do not support.
+fn adapt_to_version(version: i16, data: &mut PartitionData) {
+    if !knows_storage_error(version) && data.error_code == ErrorCode::KafkaStorageError.code() {
+        data.error_code = ErrorCode::NotLeaderOrFollower.code();
+    }
+    if !carries_log_start_offset(version) {
+        data.log_start_offset = -1;
+    }
+}
+
+fn open_session(
+    ctx: &RequestContext,
+    read: &[(ResolvedPartition, PartitionResult)],
+    is_follower: bool,
+) -> i32 {
+    let read = read.iter();
+    let partitions = read.map(|(partition, outcome)| (partition.requested.clone(), &outcome.data));
+    let by_id = super::carries_topic_ids(ctx.version);
+    let sessions = &ctx.broker.fetch_sessions;
+    sessions.create_session(is_follower, by_id, partitions, clock::now())
+}
+
+/// Removes the partitions that have not changed since the session's last response. Returns the
+/// session id, or an error response if the client has already sent a newer request.
+fn continue_session(
+    session: &Arc<Mutex<FetchSession>>,
+    epoch: i32,
+    read: &mut Vec<(ResolvedPartition, PartitionResult)>,
+    is_follower: bool,
+) -> Result<i32, FetchResponseFrame> {
+    let mut session = session.lock();
+    if !session.is_latest_request(epoch) {
+        let mut refused = super::error_response(ErrorCode::InvalidFetchSessionEpoch);
+        refused.response.session_id = session.id();
+        return Err(refused);
+    }
+    // Without records, requests are so rare that each reads all partitions anyway.
+    let parks = is_follower && read.iter().any(|(_, outcome)| outcome.record_bytes() > 0);
+    read.retain(|(partition, outcome)| {
+        let key = &partition.requested.key;
+        let is_sent = session.must_send(key, &outcome.data, outcome.record_bytes());
+        if parks
+            && !is_sent
+            && let Ok(replica) = &partition.replica
+        {
+            session.park_if_idle(key, replica);
+        }
+        is_sent
+    });
+    Ok(session.id())
+}
+
+fn group_by_topic(read: Vec<(ResolvedPartition, PartitionResult)>) -> FetchResponseFrame {
+    let mut frame = FetchResponseFrame::default();
+    let topics = &mut frame.response.responses;
+    let mut last: Option<TopicKey> = None;
+    for (partition, outcome) in read {
+        let key = partition.requested.key.topic;
+        frame.records.push(outcome.records);
+        match topics.last_mut().filter(|_| last.as_ref() == Some(&key)) {
+            Some(topic) => topic.partitions.push(outcome.data),
+            None => {
+                topics.push(empty_topic_response(&key).with_partitions(vec![outcome.data]));
+                last = Some(key);
+            }
+        }
+    }
+    frame
+}
+
+fn empty_topic_response(topic: &TopicKey) -> FetchableTopicResponse {
+    let named = FetchableTopicResponse::default();
+    match topic {
+        TopicKey::Name(name) => named.with_topic(topic_name(name)),
+        TopicKey::Id(id) => named.with_topic_id(id.0.into()),
+    }
+}
+
+/// Adds the current leader to an error that says this node does not lead the partition (KIP-951).
+fn add_current_leader(
+    ctx: &RequestContext,
+    partition: &ResolvedPartition,
+    data: &mut PartitionData,
+) -> Option<NodeId> {
+    let moved = [ErrorCode::NotLeaderOrFollower, ErrorCode::FencedLeaderEpoch];
+    if !moved.map(ErrorCode::code).contains(&data.error_code) {
+        return None;
+    }
+    let requested = &partition.requested;
+    let topic = requested.topic_name.as_deref()?;
+    let topic = ctx.image().topics.topic_id(topic)?;
+    let (leader, epoch) = ctx
+        .broker
+        .replicas
+        .current_leader(topic, requested.key.index)?;
+    data.current_leader = LeaderIdAndEpoch::default()
+        .with_leader_id(BrokerId(leader.0))
+        .with_leader_epoch(epoch.0);
+    Some(leader)
+}
+
+fn leader_endpoints(ctx: &RequestContext, leaders: &[NodeId]) -> Vec<NodeEndpoint> {
+    let endpoints = ctx.addresses_of(leaders).into_iter().map(|node| {
+        NodeEndpoint::default()
+            .with_node_id(BrokerId(node.id.0))
+            .with_host(StrBytes::from_string(node.host))
+            .with_port(node.port.into())
+            .with_rack(node.rack.map(StrBytes::from_string))
+    });
+    endpoints.collect()
+}
+
+/// Puts an error into each partition, for versions without one for the whole response.
+pub(super) fn fail_every_partition(
+    request: &kafka_protocol::messages::FetchRequest,
+    code: ErrorCode,
+) -> FetchResponseFrame {
+    let mut response = FetchResponse::default().with_error_code(code.code());
+    let mut records = Vec::new();
+    for topic in &request.topics {
+        let partitions = topic.partitions.iter();
+        let failed = partitions.map(|it| PartitionResult::error(it.partition, code).data);
+        let result = FetchableTopicResponse::default().with_topic(topic.topic.clone());
+        response
+            .responses
+            .push(result.with_partitions(failed.collect()));
+        records.resize(records.len() + topic.partitions.len(), None);
+    }
+    FetchResponseFrame { response, records }
+}

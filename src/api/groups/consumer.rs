@@ -1,0 +1,212 @@
+//! ConsumerGroupHeartbeat: versions 0-1. ConsumerGroupDescribe: versions 0-1. Both belong to the
+//! consumer group protocol of KIP-848.
+//!
+//! - ConsumerGroupHeartbeat: v1 member ids chosen by the client, subscriptions by regular
+//!   expression
+//! - ConsumerGroupDescribe: v1 the protocol of each member (KIP-1099)
+//! - Both are refused with UNSUPPORTED_VERSION while the feature group.version is 0, or if
+//!   `group.coordinator.rebalance.protocols` does not include `consumer`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use kafka_protocol::messages::consumer_group_describe_response::{
+    Assignment as DescribedAssignment, DescribedGroup, Member,
+    TopicPartitions as DescribedPartitions,
+};
+use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions as OwnedPartitions;
+use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
+use kafka_protocol::messages::{
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatRequest,
+    ConsumerGroupHeartbeatResponse, GroupId,
+};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::api::context::RequestContext;
+use crate::api::serve::{Refuse, Reply};
+use crate::api::text::{specific_error_message, to_arc_str, to_str_bytes, topic_name};
+use crate::base::TopicId;
+use crate::coordinator::group::consumer_requests::{
+    ConsumerHeartbeat, ConsumerHeartbeatResult, DescribeConsumerGroups, DescribedConsumer,
+    DescribedConsumerGroup,
+};
+use crate::metadata::image::MetadataImage;
+use crate::metadata::image::features::GROUP_VERSION;
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{Operation, Resource};
+
+/// Refuses a request while the consumer group protocol is disabled.
+fn check_protocol_enabled(ctx: &RequestContext) -> Result<(), Refusal> {
+    let config = ctx.node.options.startup_config();
+    if config.serves_group_protocol("consumer")
+        && ctx.image().features.feature_level(GROUP_VERSION) > 0
+    {
+        Ok(())
+    } else {
+        Err(ErrorCode::UnsupportedVersion.into())
+    }
+}
+
+/// Handles the heartbeat of a member, which also joins and leaves the group this way.
+pub(in crate::api) async fn heartbeat(
+    ctx: RequestContext,
+    request: Arc<ConsumerGroupHeartbeatRequest>,
+) -> Result<Reply<ConsumerGroupHeartbeatResponse>, Refusal> {
+    check_protocol_enabled(&ctx)?;
+    ctx.authorize(Operation::Read, Resource::Group(&request.group_id))?;
+    let topics = request.subscribed_topic_names.as_ref();
+    for topic in topics.into_iter().flatten() {
+        ctx.authorize(Operation::Describe, Resource::Topic(topic))?;
+    }
+    let owned = request.topic_partitions.as_ref();
+    let to_owned = |it: &OwnedPartitions| (TopicId(it.topic_id.into()), it.partitions.clone());
+    let group_request = ConsumerHeartbeat {
+        group: to_arc_str(&request.group_id),
+        member: to_arc_str(&request.member_id),
+        epoch: request.member_epoch,
+        instance: request.instance_id.as_ref().map(to_arc_str),
+        rack: request.rack_id.as_ref().map(to_arc_str),
+        rebalance_timeout_ms: Some(request.rebalance_timeout_ms).filter(|ms| *ms != -1),
+        topics: topics.map(|names| names.iter().map(|name| to_arc_str(name)).collect()),
+        regex: request.subscribed_topic_regex.as_ref().map(to_arc_str),
+        assignor: request.server_assignor.as_ref().map(to_arc_str),
+        owned: owned.map(|topics| topics.iter().map(to_owned).collect()),
+        client: ctx.client(),
+        must_have_id: ctx.version >= 1,
+        visible_topics: ctx.visible_topics(),
+    };
+    let group = group_request.group.clone();
+    let heartbeat = ctx.broker.groups.send(&group, group_request).await??;
+    Ok(heartbeat_response(&heartbeat).into())
+}
+
+fn heartbeat_response(heartbeat: &ConsumerHeartbeatResult) -> ConsumerGroupHeartbeatResponse {
+    let assignment = heartbeat.assignment.as_ref().map(|assignment| {
+        let topics = assignment.iter().map(|(topic, partitions)| {
+            TopicPartitions::default()
+                .with_topic_id(topic.0.into())
+                .with_partitions(partitions.iter().copied().collect())
+        });
+        Assignment::default().with_topic_partitions(topics.collect())
+    });
+    ConsumerGroupHeartbeatResponse::default()
+        .with_member_id(Some(to_str_bytes(&heartbeat.member)))
+        .with_member_epoch(heartbeat.epoch)
+        .with_heartbeat_interval_ms(heartbeat.interval_ms)
+        .with_assignment(assignment)
+}
+
+impl Refuse for ConsumerGroupDescribeRequest {
+    type Response = ConsumerGroupDescribeResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> ConsumerGroupDescribeResponse {
+        let groups = self.group_ids.iter();
+        let groups = groups.map(|group| refused_group(group, refusal));
+        ConsumerGroupDescribeResponse::default().with_groups(groups.collect())
+    }
+}
+
+pub(in crate::api) async fn describe(
+    ctx: RequestContext,
+    request: Arc<ConsumerGroupDescribeRequest>,
+) -> Result<Reply<ConsumerGroupDescribeResponse>, Refusal> {
+    check_protocol_enabled(&ctx)?;
+    let (ids, refused) = ctx.authorize_groups(Operation::Describe, &request.group_ids);
+    let refused = refused.iter();
+    let refused = refused.map(|(id, code)| refused_group(id, &(*code).into()));
+    let describe = |groups| DescribeConsumerGroups { groups };
+    let described = ctx.send_to_groups(&ids, describe).await;
+    let described = ids.iter().zip(described).map(|(id, described)| {
+        let described = match id.is_empty() {
+            true => Err(ErrorCode::InvalidGroupId.into()),
+            false => described.map_err(Refusal::from_code).and_then(|it| it),
+        };
+        match described {
+            Err(refusal) => refused_group(id, &refusal),
+            Ok(group) if !has_visible_topics(&ctx, &group) => {
+                let message = "The group has described topic(s) that the client is not authorized \
+                               to describe.";
+                refused_group(
+                    id,
+                    &Refusal::new(ErrorCode::TopicAuthorizationFailed, message),
+                )
+            }
+            Ok(group) => {
+                let requested = request.include_authorized_operations;
+                let operations = ctx.operations_if(requested, Resource::Group(id));
+                described_group(&ctx, id, &group).with_authorized_operations(operations)
+            }
+        }
+    });
+    Ok(ConsumerGroupDescribeResponse::default()
+        .with_groups(refused.chain(described).collect())
+        .into())
+}
+
+/// Whether the client may see all topics that are assigned to the members of a group.
+fn has_visible_topics(ctx: &RequestContext, group: &DescribedConsumerGroup) -> bool {
+    let members = group.members.iter();
+    let ids = members.flat_map(|it| it.assigned.keys().chain(it.target.keys()));
+    let mut topics = ids.filter_map(|id| ctx.image().topics.topic_by_id(*id));
+    topics.all(|topic| ctx.visible(Resource::Topic(&topic.name)))
+}
+
+fn refused_group(id: &GroupId, refusal: &Refusal) -> DescribedGroup {
+    DescribedGroup::default()
+        .with_group_id(id.clone())
+        .with_error_code(refusal.code.code())
+        .with_error_message(specific_error_message(refusal))
+}
+
+fn described_group(
+    ctx: &RequestContext,
+    id: &GroupId,
+    group: &DescribedConsumerGroup,
+) -> DescribedGroup {
+    let members = group
+        .members
+        .iter()
+        .map(|it| described_member(ctx.version, ctx.image(), it));
+    DescribedGroup::default()
+        .with_group_id(id.clone())
+        .with_group_state(StrBytes::from_static_str(group.state))
+        .with_group_epoch(group.epoch)
+        .with_assignment_epoch(group.assignment_epoch)
+        .with_assignor_name(to_str_bytes(&group.assignor))
+        .with_members(members.collect())
+}
+
+fn described_member(version: i16, image: &MetadataImage, member: &DescribedConsumer) -> Member {
+    let topics = member.topics.iter().map(|name| topic_name(name));
+    let mut described = Member::default()
+        .with_member_id(to_str_bytes(&member.member))
+        .with_instance_id(member.instance.as_deref().map(to_str_bytes))
+        .with_rack_id(member.rack.as_deref().map(to_str_bytes))
+        .with_member_epoch(member.epoch)
+        .with_client_id(to_str_bytes(&member.client.id))
+        .with_client_host(to_str_bytes(&member.client.host))
+        .with_subscribed_topic_names(topics.collect())
+        .with_subscribed_topic_regex(member.regex.as_deref().map(to_str_bytes))
+        .with_assignment(described_assignment(image, &member.assigned))
+        .with_target_assignment(described_assignment(image, &member.target));
+    if version >= 1 {
+        described.member_type = i8::from(!member.is_classic);
+    }
+    described
+}
+
+/// Converts an assignment for a response and adds the topic names. Deleted topics are omitted.
+fn described_assignment(
+    image: &MetadataImage,
+    owned: &BTreeMap<TopicId, BTreeSet<i32>>,
+) -> DescribedAssignment {
+    let topics = owned.iter().filter_map(|(id, partitions)| {
+        let topic = image.topics.topic_by_id(*id)?;
+        let described = DescribedPartitions::default()
+            .with_topic_id(id.0.into())
+            .with_topic_name(topic_name(&topic.name))
+            .with_partitions(partitions.iter().copied().collect());
+        Some(described)
+    });
+    DescribedAssignment::default().with_topic_partitions(topics.collect())
+}

@@ -1,0 +1,11 @@
+//! The handlers for groups and their committed offsets.
+//!
+//! - `find_coordinator`: finds the coordinator of a group or a transactional id.
+//! - `classic`: the classic group protocol; lists, describes and deletes groups.
+//! - `consumer`: the consumer group protocol of KIP-848.
+//! - `offsets`: commits, fetches and deletes offsets.
+
+pub(super) mod classic;
+pub(super) mod consumer;
+pub(super) mod find_coordinator;
+pub(super) mod offsets;

@@ -1,0 +1,135 @@
+//! DescribeUserScramCredentials: version 0 (KIP-554).
+//!
+//! Returns the mechanisms and iterations of the SCRAM credentials in the cluster metadata, but
+//! never keys or salts.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kafka_protocol::messages::describe_user_scram_credentials_response::{
+    CredentialInfo, DescribeUserScramCredentialsResult,
+};
+use kafka_protocol::messages::{
+    DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
+};
+
+use crate::api::context::NodeContext;
+use crate::api::serve::{Refuse, Reply};
+use crate::api::text::{error_message, specific_error_message, to_str_bytes};
+use crate::metadata::image::security::Scram;
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{Operation, Resource};
+
+impl Refuse for DescribeUserScramCredentialsRequest {
+    type Response = DescribeUserScramCredentialsResponse;
+
+    /// Returns the error also for each requested user, but without the name, as Kafka does.
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> DescribeUserScramCredentialsResponse {
+        let refused = DescribeUserScramCredentialsResult::default()
+            .with_error_code(refusal.code.code())
+            .with_error_message(specific_error_message(refusal));
+        let users = self.users.as_ref().map_or(0, Vec::len);
+        DescribeUserScramCredentialsResponse::default()
+            .with_error_code(refusal.code.code())
+            .with_error_message(specific_error_message(refusal))
+            .with_results(vec![refused; users])
+    }
+}
+
+/// Describes the SCRAM credentials of the requested users, or of all users.
+pub(in crate::api) async fn describe(
+    ctx: NodeContext,
+    request: Arc<DescribeUserScramCredentialsRequest>,
+) -> Result<Reply<DescribeUserScramCredentialsResponse>, Refusal> {
+    ctx.authorize(Operation::Describe, Resource::Cluster)?;
+    let users = request.users.iter().flatten();
+    let users: Vec<&str> = users.map(|user| user.name.as_str()).collect();
+    let results = describe_users(&ctx.image().scram, &users);
+    Ok(DescribeUserScramCredentialsResponse::default()
+        .with_results(results)
+        .into())
+}
+
+/// Returns one result for each user; an empty list requests all users (`ScramImage.describe`).
+fn describe_users(scram: &Scram, users: &[&str]) -> Vec<DescribeUserScramCredentialsResult> {
+    let mut known: BTreeMap<&str, Vec<CredentialInfo>> = BTreeMap::new();
+    for credential in scram.iter() {
+        let info = CredentialInfo::default()
+            .with_mechanism(credential.mechanism)
+            .with_iterations(credential.iterations);
+        known.entry(&credential.name).or_default().push(info);
+    }
+    let mut times: BTreeMap<&str, u32> = BTreeMap::new();
+    for user in users {
+        *times.entry(*user).or_default() += 1;
+    }
+    if users.is_empty() {
+        times = known.keys().map(|user| (*user, 1)).collect();
+    }
+    let results = times.into_iter().map(|(user, times)| {
+        let credentials = match times {
+            1 => known.remove(user).ok_or_else(|| unknown_user(user)),
+            _ => Err(duplicate_user(user)),
+        };
+        user_result(user, credentials)
+    });
+    results.collect()
+}
+
+fn unknown_user(user: &str) -> Refusal {
+    let message = format!("Attempt to describe a user credential that does not exist: {user}");
+    Refusal::new(ErrorCode::ResourceNotFound, message)
+}
+
+fn duplicate_user(user: &str) -> Refusal {
+    let why = "Cannot describe SCRAM credentials for the same user twice in a single request";
+    let message = format!("{why}: {user}");
+    Refusal::new(ErrorCode::DuplicateResource, message)
+}
+
+fn user_result(
+    user: &str,
+    credentials: Result<Vec<CredentialInfo>, Refusal>,
+) -> DescribeUserScramCredentialsResult {
+    let result = DescribeUserScramCredentialsResult::default().with_user(to_str_bytes(user));
+    match credentials {
+        Ok(credentials) => result.with_credential_infos(credentials),
+        Err(refusal) => result
+            .with_error_code(refusal.code.code())
+            .with_error_message(error_message(&refusal)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::image::tests::{CLEAN_LOG, replay_hex_log};
+
+    /// A user, the error code, and the mechanism and iterations of each credential.
+    type UserDescription = (String, i16, Vec<(i8, i32)>);
+
+    /// Describes the SCRAM credentials of users in the metadata of a Kafka cluster.
+    fn describe_test_users(requested: &[&str]) -> Vec<UserDescription> {
+        let results = describe_users(&replay_hex_log(CLEAN_LOG).scram, requested).into_iter();
+        let rows = results.map(|result| {
+            let infos = result.credential_infos.iter();
+            let infos = infos.map(|info| (info.mechanism, info.iterations));
+            (result.user.to_string(), result.error_code, infos.collect())
+        });
+        rows.collect()
+    }
+
+    #[test]
+    fn named_users_are_described_and_without_names_all_users() {
+        let admin = ("admin".to_owned(), 0, vec![(1, 4096)]);
+        let alice = ("alice".to_owned(), 0, vec![(1, 4096), (2, 8192)]);
+        assert_eq!(describe_test_users(&[]), [admin, alice.clone()]);
+        assert_eq!(describe_test_users(&["alice"]), [alice]);
+        let twice = ("admin".to_owned(), 92, vec![]);
+        let gone = ("bob".to_owned(), 91, vec![]);
+        assert_eq!(
+            describe_test_users(&["bob", "admin", "admin"]),
+            [twice, gone]
+        );
+    }
+}

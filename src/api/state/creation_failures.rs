@@ -1,0 +1,47 @@
+//! Logs why a topic cannot be created automatically.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tracing::{info, warn};
+
+use crate::metadata::names;
+use crate::os::clock;
+use crate::protocol::error::ErrorCode;
+
+/// The time between two warnings about one internal topic. Clients retry several times a second.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The time of the last warning about each internal topic.
+#[derive(Default)]
+pub(crate) struct CreationFailures(Mutex<BTreeMap<&'static str, Instant>>);
+
+impl CreationFailures {
+    /// Logs a failure; that of an internal topic as a warning, since it blocks all its users.
+    pub(in crate::api) fn log(&self, topic: &str, code: ErrorCode, reason: Option<&str>) {
+        let error = code.name();
+        let (users, prefix) = match topic {
+            names::GROUP_METADATA_TOPIC => ("consumer group", "offsets.topic"),
+            names::TRANSACTION_STATE_TOPIC => ("transaction", "transaction.state.log"),
+            _ => return info!(topic, error, reason, "cannot create a topic automatically"),
+        };
+        let (mut warned, now) = (self.0.lock(), clock::now());
+        if warned
+            .get(users)
+            .is_some_and(|at| now < *at + WARNING_INTERVAL)
+        {
+            return;
+        }
+        warned.insert(users, now);
+        drop(warned);
+        let remedy = match code == ErrorCode::InvalidReplicationFactor {
+            true => format!(": start more brokers, or lower {prefix}.replication.factor"),
+            false => String::new(),
+        };
+        warn!(
+            topic,
+            error, reason, "cannot create a topic automatically, so no {users} works{remedy}"
+        );
+    }
+}

@@ -1,0 +1,402 @@
+//! Fetch sessions (KIP-227): a client lists its partitions once, and afterwards requests and
+//! responses contain only changes.
+//!
+//! A session has an id, an epoch that counts its requests, and the partitions in the order in which
+//! they are read. `max.incremental.fetch.session.cache.slots` limits the number of sessions. A
+//! session is evicted only when a new one needs its slot (org.apache.kafka.server.FetchSession,
+//! FetchManager).
+
+mod parked;
+pub(in crate::api) mod requested;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use kafka_protocol::messages::FetchRequest;
+use kafka_protocol::messages::fetch_response::PartitionData;
+use parking_lot::Mutex;
+
+use crate::metadata::image::MetadataImage;
+use crate::os::random;
+use crate::protocol::error::ErrorCode;
+use crate::replica::partition::Partition;
+use parked::{Parked, ParkedChanges};
+use requested::{PartitionKey, RequestedPartition};
+
+/// An unused session may be evicted after this time. A session in use may be evicted once it is
+/// this old, for one with more partitions.
+const SESSION_EVICTION_AGE: Duration = Duration::from_secs(120);
+
+/// The session id of requests and responses without a session.
+pub(in crate::api) const NO_SESSION: i32 = 0;
+/// The session epoch of a request that creates a session.
+const INITIAL_EPOCH: i32 = 0;
+/// The session epoch of a request that closes a session or uses none.
+const FINAL_EPOCH: i32 = -1;
+
+pub(crate) struct FetchSessionCache {
+    sessions_max: usize,
+    sessions: Mutex<HashMap<i32, CachedSession>>,
+}
+
+/// A fetch session in the cache, with the data that determines when it is evicted.
+struct CachedSession {
+    session: Arc<Mutex<FetchSession>>,
+    is_follower: bool,
+    created: Instant,
+    last_used: Instant,
+    /// The number of partitions in the session when it was last used.
+    size: usize,
+}
+
+impl CachedSession {
+    /// Whether this session may be evicted for a new one of higher rank. A follower's session may
+    /// replace a consumer's at once; otherwise this session must be old enough.
+    fn may_be_evicted_for(&self, is_follower: bool) -> bool {
+        let aged = self.last_used.duration_since(self.created) > SESSION_EVICTION_AGE;
+        aged || (is_follower && !self.is_follower)
+    }
+
+    fn eviction_rank(&self, id: i32) -> (bool, usize, i32) {
+        (self.is_follower, self.size, id)
+    }
+}
+
+/// The fetch session of one client: its partitions, and the epoch that its next request must have.
+#[derive(Debug)]
+pub(in crate::api) struct FetchSession {
+    id: i32,
+    epoch: i32,
+    uses_topic_ids: bool,
+    positions: HashMap<PartitionKey, u64>,
+    /// The partitions in reading order; one that returned records moves to the end.
+    partitions: BTreeMap<u64, CachedPartition>,
+    /// The rest of the partitions, which requests skip.
+    parked: Parked<CachedPartition>,
+    next_position: u64,
+}
+
+/// A partition of a session, with the offsets that were last sent to the client.
+#[derive(Debug)]
+struct CachedPartition {
+    requested: RequestedPartition,
+    high_watermark: i64,
+    log_start_offset: i64,
+}
+
+/// The partitions that a fetch request reads, and how it uses a fetch session.
+pub(in crate::api) struct FetchContext {
+    pub(in crate::api) partitions: Vec<RequestedPartition>,
+    pub(in crate::api) session_use: SessionUse,
+}
+
+impl FetchContext {
+    fn new(partitions: Vec<RequestedPartition>, session_use: SessionUse) -> Self {
+        Self {
+            partitions,
+            session_use,
+        }
+    }
+}
+
+/// How a fetch request uses a session.
+pub(in crate::api) enum SessionUse {
+    Sessionless,
+    /// The response creates a new session.
+    New,
+    /// The request belongs to an existing session, and has this session epoch.
+    Existing {
+        session: Arc<Mutex<FetchSession>>,
+        epoch: i32,
+    },
+}
+
+impl SessionUse {
+    /// Whether the session exists already; the client's next request then depends on this response.
+    pub(in crate::api) fn is_existing(&self) -> bool {
+        matches!(self, Self::Existing { .. })
+    }
+
+    /// The changes of the partitions that the request skips; `None` if it reads all.
+    pub(in crate::api) fn parked_changes(&self) -> Option<Arc<ParkedChanges>> {
+        match self {
+            Self::Existing { session, .. } => session.lock().parked.changes(),
+            Self::Sessionless | Self::New => None,
+        }
+    }
+
+    /// Returns the skipped partitions that have changed, which the request must read too.
+    pub(in crate::api) fn unpark_changed(&self) -> Vec<RequestedPartition> {
+        let Self::Existing { session, .. } = self else {
+            return Vec::new();
+        };
+        let mut session = session.lock();
+        let changed = session.parked.take_changed();
+        let requested = changed.iter().map(|(_, it)| it.requested.clone()).collect();
+        session.partitions.extend(changed);
+        requested
+    }
+}
+
+impl FetchSessionCache {
+    /// Creates a cache for at most `slots` sessions.
+    pub(crate) fn new(slots: i32) -> Self {
+        Self {
+            sessions_max: usize::try_from(slots).unwrap_or(0),
+            sessions: Mutex::default(),
+        }
+    }
+
+    /// Returns the partitions that a request reads: its own and those of its session.
+    pub(in crate::api) fn new_context(
+        &self,
+        request: &FetchRequest,
+        uses_topic_ids: bool,
+        partitions: Vec<RequestedPartition>,
+        image: &MetadataImage,
+        now: Instant,
+    ) -> Result<FetchContext, ErrorCode> {
+        let (id, epoch) = (request.session_id, request.session_epoch);
+        if epoch == INITIAL_EPOCH || epoch == FINAL_EPOCH {
+            // A full fetch request closes the session that it names.
+            self.sessions.lock().remove(&id);
+            let session_use = match epoch {
+                FINAL_EPOCH => SessionUse::Sessionless,
+                _ => SessionUse::New,
+            };
+            return Ok(FetchContext::new(partitions, session_use));
+        }
+        let session = self.find(id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
+        let mut open = session.lock();
+        open.check_request(epoch, uses_topic_ids)?;
+        let forgotten = requested::forgotten_partitions(request, uses_topic_ids);
+        open.update_partitions(&partitions, forgotten);
+        if open.positions.is_empty() {
+            self.sessions.lock().remove(&id);
+            return Ok(FetchContext::new(partitions, SessionUse::Sessionless));
+        }
+        open.epoch = next_epoch(epoch);
+        // A partition is then recorded nearly as often as if the follower's requests were all held.
+        let interval = Duration::from_millis(request.max_wait_ms.try_into().unwrap_or(0)) / 2;
+        let due = open.parked.take_due(interval, now);
+        open.partitions.extend(due);
+        let partitions = open.requested_partitions(image);
+        self.record_session_use(id, open.positions.len(), now);
+        drop(open);
+        let session_use = SessionUse::Existing { session, epoch };
+        Ok(FetchContext::new(partitions, session_use))
+    }
+
+    fn find(&self, id: i32) -> Option<Arc<Mutex<FetchSession>>> {
+        let sessions = self.sessions.lock();
+        sessions.get(&id).map(|slot| slot.session.clone())
+    }
+
+    fn record_session_use(&self, id: i32, size: usize, now: Instant) {
+        if let Some(slot) = self.sessions.lock().get_mut(&id) {
+            slot.last_used = now;
+            slot.size = size;
+        }
+    }
+
+    /// Creates a session and returns its id, or [`NO_SESSION`] if the cache is full.
+    pub(in crate::api) fn create_session<'a>(
+        &self,
+        is_follower: bool,
+        by_id: bool,
+        partitions: impl ExactSizeIterator<Item = (RequestedPartition, &'a PartitionData)>,
+        now: Instant,
+    ) -> i32 {
+        let mut cache = self.sessions.lock();
+        let size = partitions.len();
+        if cache.len() >= self.sessions_max && !evict_session(&mut cache, is_follower, size, now) {
+            return NO_SESSION;
+        }
+        let id = loop {
+            let id = random::random_below(i32::MAX.unsigned_abs().into());
+            let id = i32::try_from(id).unwrap_or(NO_SESSION);
+            if id != NO_SESSION && !cache.contains_key(&id) {
+                break id;
+            }
+        };
+        let mut session = FetchSession {
+            id,
+            epoch: next_epoch(INITIAL_EPOCH),
+            uses_topic_ids: by_id,
+            positions: HashMap::new(),
+            partitions: BTreeMap::new(),
+            parked: Parked::new(now),
+            next_position: 0,
+        };
+        for (requested, data) in partitions {
+            session.append(CachedPartition {
+                requested,
+                high_watermark: sent_high_watermark(data),
+                log_start_offset: data.log_start_offset,
+            });
+        }
+        let slot = CachedSession {
+            session: Arc::new(Mutex::new(session)),
+            is_follower,
+            created: now,
+            last_used: now,
+            size,
+        };
+        cache.insert(id, slot);
+        id
+    }
+}
+
+/// Evicts a session for a new one with `size` partitions; returns false if none may be evicted.
+fn evict_session(
+    cache: &mut HashMap<i32, CachedSession>,
+    is_follower: bool,
+    size: usize,
+    now: Instant,
+) -> bool {
+    let stalest = cache.iter().min_by_key(|(_, slot)| slot.last_used);
+    let stale =
+        stalest.filter(|(_, slot)| now.duration_since(slot.last_used) > SESSION_EVICTION_AGE);
+    let victim = stale.map(|(id, _)| *id).or_else(|| {
+        let sessions = cache.iter();
+        let evictable = sessions.filter(|(_, slot)| slot.may_be_evicted_for(is_follower));
+        let (id, slot) = evictable.min_by_key(|(id, slot)| slot.eviction_rank(**id))?;
+        ((is_follower, size, 0) >= slot.eviction_rank(*id)).then_some(*id)
+    });
+    victim.is_some_and(|id| cache.remove(&id).is_some())
+}
+
+impl FetchSession {
+    pub(in crate::api) fn id(&self) -> i32 {
+        self.id
+    }
+
+    fn check_request(&self, epoch: i32, uses_topic_ids: bool) -> Result<(), ErrorCode> {
+        if self.epoch != epoch {
+            return Err(ErrorCode::InvalidFetchSessionEpoch);
+        }
+        if self.uses_topic_ids != uses_topic_ids {
+            return Err(ErrorCode::FetchSessionTopicIdError);
+        }
+        Ok(())
+    }
+
+    /// Whether the request with this session epoch is the latest of the session.
+    pub(in crate::api) fn is_latest_request(&self, epoch: i32) -> bool {
+        self.epoch == next_epoch(epoch)
+    }
+
+    fn update_partitions(
+        &mut self,
+        requested: &[RequestedPartition],
+        forgotten: impl Iterator<Item = PartitionKey>,
+    ) {
+        for requested in requested {
+            let position = self.positions.get(&requested.key);
+            self.partitions
+                .extend(position.and_then(|at| self.parked.take(*at)));
+            match position.and_then(|position| self.partitions.get_mut(position)) {
+                Some(cached) => cached.requested.position = requested.position,
+                None => self.append(CachedPartition {
+                    requested: requested.clone(),
+                    high_watermark: -1,
+                    log_start_offset: -1,
+                }),
+            }
+        }
+        for key in forgotten {
+            if let Some(position) = self.positions.remove(&key) {
+                self.partitions.remove(&position);
+                self.parked.take(position);
+            }
+        }
+    }
+
+    fn append(&mut self, partition: CachedPartition) {
+        let position = self.next_position;
+        self.next_position += 1;
+        let key = partition.requested.key.clone();
+        self.positions.insert(key, position);
+        self.partitions.insert(position, partition);
+    }
+
+    fn requested_partitions(&mut self, image: &MetadataImage) -> Vec<RequestedPartition> {
+        let all = self.partitions.values_mut().map(|partition| {
+            partition.requested.resolve_topic_name(image);
+            partition.requested.clone()
+        });
+        all.collect()
+    }
+
+    /// Lets later requests of a follower skip a partition, if all its records are fetched and committed.
+    pub(in crate::api) fn park_if_idle(&mut self, key: &PartitionKey, replica: &Partition) {
+        let position = self.positions.get(key);
+        let Some((position, cached)) = position.and_then(|at| self.partitions.remove_entry(at))
+        else {
+            return;
+        };
+        let fetched = cached.requested.position;
+        let sent = (cached.log_start_offset, cached.high_watermark);
+        // The check follows the registration, so that no change in between is missed.
+        self.parked
+            .insert(position, cached, replica.log_end_waiters());
+        let log = replica.reader();
+        let (start, end) = (log.log_start_offset(), log.log_end_offset());
+        let is_idle = sent == (start, end)
+            && fetched.fetch_offset == end
+            && replica.check_leader(fetched.current_leader_epoch).is_ok();
+        if !is_idle {
+            self.partitions.extend(self.parked.take(position));
+        }
+    }
+
+    /// Returns whether a partition has changed and must be in the response, and stores its offsets.
+    /// A partition with records moves to the end, so that it does not starve others.
+    pub(in crate::api) fn must_send(
+        &mut self,
+        key: &PartitionKey,
+        data: &PartitionData,
+        record_bytes: usize,
+    ) -> bool {
+        let position = self.positions.get(key).copied();
+        let Some(cached) = position.and_then(|at| self.partitions.get_mut(&at)) else {
+            return true;
+        };
+        let has_changed = cached.high_watermark != data.high_watermark
+            || cached.log_start_offset != data.log_start_offset
+            || record_bytes > 0
+            || data.error_code != 0
+            || data.preferred_read_replica.0 >= 0
+            || data.diverging_epoch.epoch >= 0;
+        cached.high_watermark = sent_high_watermark(data);
+        cached.log_start_offset = data.log_start_offset;
+        if record_bytes > 0
+            && let Some(cached) = position.and_then(|at| self.partitions.remove(&at))
+        {
+            self.append(cached);
+        }
+        has_changed
+    }
+}
+
+/// The high watermark to store for a sent partition; -1 after an error, so that it is sent again.
+fn sent_high_watermark(data: &PartitionData) -> i64 {
+    match data.error_code {
+        0 => data.high_watermark,
+        _ => -1,
+    }
+}
+
+/// Returns the session epoch after `epoch`; the largest one is followed by 1.
+fn next_epoch(epoch: i32) -> i32 {
+    match epoch {
+        i32::MIN..0 => FINAL_EPOCH,
+        i32::MAX => 1,
+        epoch => epoch + 1,
+    }
+}
+
+#[cfg(test)]
+#[path = "session_test.rs"]
+mod tests;

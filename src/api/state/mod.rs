@@ -1,0 +1,11 @@
+//! What the handlers of a broker keep between requests.
+//!
+//! - `fetch_session`: the partitions that each client fetches.
+//! - `producer_ids`: the block of producer ids that this broker hands out.
+//! - `reachability`: the address that clients get, and whether they come back to it.
+//! - `creation_failures`: logs why a missing topic cannot be created.
+
+pub(super) mod creation_failures;
+pub(crate) mod fetch_session;
+pub(super) mod producer_ids;
+pub(super) mod reachability;

@@ -1,0 +1,316 @@
+//! AddPartitionsToTxn: versions 0-5. AddOffsetsToTxn: versions 0-4. EndTxn: versions 0-5.
+//! WriteTxnMarkers: version 1.
+//!
+//! - The first three: v2 PRODUCER_FENCED (KIP-588) · v3 flexible
+//! - AddPartitionsToTxn: v4 only from brokers, many transactions, verification (KIP-890)
+//! - EndTxn: v5 an epoch for each transaction (KIP-890)
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures_util::{StreamExt, stream};
+use kafka_protocol::messages::add_partitions_to_txn_request::{
+    AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
+};
+use kafka_protocol::messages::add_partitions_to_txn_response::{
+    AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
+};
+use kafka_protocol::messages::write_txn_markers_response::{
+    WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
+};
+use kafka_protocol::messages::{
+    AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, AddPartitionsToTxnRequest,
+    AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse, WriteTxnMarkersRequest,
+    WriteTxnMarkersResponse,
+};
+
+use super::producers::{fencing_code, producer_epoch};
+use crate::api::context::RequestContext;
+use crate::api::serve::{Refuse, Reply};
+use crate::api::text::{to_arc_str, topic_name};
+use crate::base::TopicPartition;
+use crate::coordinator::shards;
+use crate::coordinator::txn::requests::{AddMode, AddPartitions, EndTransaction, Marker};
+use crate::metadata::names::{GROUP_METADATA_TOPIC, is_internal_topic};
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::tags;
+use crate::security::acl::{Operation, Resource};
+
+/// The most transactions or markers of one request that wait for their commit at the same time.
+const CONCURRENT_MAX: usize = 256;
+
+fn is_from_broker(version: i16) -> bool {
+    version >= 4
+}
+
+fn knows_producer_fenced(version: i16) -> bool {
+    version >= 2
+}
+
+impl Refuse for AddPartitionsToTxnRequest {
+    type Response = AddPartitionsToTxnResponse;
+
+    fn refuse(&self, version: i16, refusal: &Refusal) -> AddPartitionsToTxnResponse {
+        let response = AddPartitionsToTxnResponse::default();
+        if is_from_broker(version) {
+            return response.with_error_code(refusal.code.code());
+        }
+        let partitions = distinct_partitions(&self.v3_and_below_topics);
+        response.with_results_by_topic_v3_and_below(topic_results(
+            &partitions,
+            std::iter::repeat(refusal.code),
+        ))
+    }
+}
+
+pub(in crate::api) async fn add_partitions(
+    ctx: RequestContext,
+    request: Arc<AddPartitionsToTxnRequest>,
+) -> Result<Reply<AddPartitionsToTxnResponse>, Refusal> {
+    let response = AddPartitionsToTxnResponse::default();
+    if is_from_broker(ctx.version) {
+        ctx.authorize_on_cluster(Operation::ClusterAction)?;
+        let results = stream::iter(0..request.transactions.len())
+            .map(|at| add_to_transaction(&ctx, &request.transactions[at]));
+        let results = results.buffered(CONCURRENT_MAX).collect().await;
+        return Ok(response.with_results_by_transaction(results).into());
+    }
+    let id = &request.v3_and_below_transactional_id;
+    ctx.authorize(Operation::Write, Resource::TransactionalId(id))?;
+    let transaction = AddPartitionsToTxnTransaction::default()
+        .with_transactional_id(id.clone())
+        .with_producer_id(request.v3_and_below_producer_id)
+        .with_producer_epoch(request.v3_and_below_producer_epoch)
+        .with_topics(request.v3_and_below_topics.clone());
+    let result = add_to_transaction(&ctx, &transaction).await;
+    Ok(response
+        .with_results_by_topic_v3_and_below(result.topic_results)
+        .into())
+}
+
+/// Adds all partitions, or none.
+async fn add_to_transaction(
+    ctx: &RequestContext,
+    transaction: &AddPartitionsToTxnTransaction,
+) -> AddPartitionsToTxnResult {
+    let topics = distinct_partitions(&transaction.topics);
+    let (mut partitions, mut codes) = (Vec::new(), Vec::new());
+    for (name, indexes) in &topics {
+        let is_allowed = is_from_broker(ctx.version)
+            || (!is_internal_topic(name) && ctx.may(Operation::Write, Resource::Topic(name)));
+        let topic = ctx.image().topics.topic_by_name(name);
+        for index in indexes {
+            codes.push(
+                match topic.filter(|topic| topic.partitions.contains_key(index)) {
+                    _ if !is_allowed => ErrorCode::TopicAuthorizationFailed,
+                    None => ErrorCode::UnknownTopicOrPartition,
+                    Some(topic) => {
+                        partitions.push(TopicPartition::new(topic.name.clone(), *index));
+                        ErrorCode::OperationNotAttempted
+                    }
+                },
+            );
+        }
+    }
+    if partitions.len() == codes.len() {
+        let request = AddPartitions {
+            transactional_id: to_arc_str(&transaction.transactional_id),
+            producer: producer_epoch(transaction.producer_id, transaction.producer_epoch),
+            partitions,
+            mode: match is_from_broker(ctx.version) {
+                true if transaction.verify_only => AddMode::VerifyOnly,
+                true => AddMode::ByLeader,
+                false => AddMode::ByProducer,
+            },
+        };
+        let coordinator = &ctx.broker.transactions;
+        codes = match is_from_broker(ctx.version) {
+            true => coordinator.add_partitions_for_broker(&request).await,
+            false => coordinator.add_partitions(&request).await,
+        };
+    }
+    let codes = codes
+        .into_iter()
+        .map(|code| fencing_code(code, knows_producer_fenced(ctx.version)));
+    AddPartitionsToTxnResult::default()
+        .with_transactional_id(transaction.transactional_id.clone())
+        .with_topic_results(topic_results(&topics, codes))
+}
+
+type PartitionsByTopic<'a> = BTreeMap<&'a str, BTreeSet<i32>>;
+
+fn distinct_partitions(topics: &[AddPartitionsToTxnTopic]) -> PartitionsByTopic<'_> {
+    let mut distinct = PartitionsByTopic::new();
+    for topic in topics {
+        distinct
+            .entry(&topic.name)
+            .or_default()
+            .extend(&topic.partitions);
+    }
+    distinct
+}
+
+fn topic_results(
+    topics: &PartitionsByTopic<'_>,
+    mut codes: impl Iterator<Item = ErrorCode>,
+) -> Vec<AddPartitionsToTxnTopicResult> {
+    let results = topics.iter().map(|(name, indexes)| {
+        let partitions = indexes.iter().zip(&mut codes).map(|(index, code)| {
+            AddPartitionsToTxnPartitionResult::default()
+                .with_partition_index(*index)
+                .with_partition_error_code(code.code())
+        });
+        AddPartitionsToTxnTopicResult::default()
+            .with_name(topic_name(name))
+            .with_results_by_partition(partitions.collect())
+    });
+    results.collect()
+}
+
+/// Adds the partition of `__consumer_offsets` that a group has, or will have.
+pub(in crate::api) async fn add_offsets(
+    ctx: RequestContext,
+    request: Arc<AddOffsetsToTxnRequest>,
+) -> Result<Reply<AddOffsetsToTxnResponse>, Refusal> {
+    ctx.authorize(
+        Operation::Write,
+        Resource::TransactionalId(&request.transactional_id),
+    )?;
+    ctx.authorize(Operation::Read, Resource::Group(&request.group_id))?;
+    let configured = ctx
+        .node
+        .options
+        .startup_config()
+        .offsets_topic_num_partitions;
+    let index = shards::partition_in(ctx.image(), GROUP_METADATA_TOPIC, &request.group_id);
+    let index = index.unwrap_or_else(|| shards::partition_of(&request.group_id, configured));
+    let addition = AddPartitions {
+        transactional_id: to_arc_str(&request.transactional_id),
+        producer: producer_epoch(request.producer_id, request.producer_epoch),
+        partitions: vec![TopicPartition::new(GROUP_METADATA_TOPIC, index)],
+        mode: AddMode::ByProducer,
+    };
+    let code = ctx.broker.transactions.add_partitions(&addition).await[0];
+    let code = fencing_code(code, knows_producer_fenced(ctx.version));
+    Ok(AddOffsetsToTxnResponse::default()
+        .with_error_code(code.code())
+        .into())
+}
+
+/// Commits or aborts a transaction. The response does not wait for the markers.
+pub(in crate::api) async fn end(
+    ctx: RequestContext,
+    request: Arc<EndTxnRequest>,
+) -> Result<Reply<EndTxnResponse>, Refusal> {
+    let id = &request.transactional_id;
+    ctx.authorize(Operation::Write, Resource::TransactionalId(id))?;
+    let bumps_epoch = ctx.version >= 5;
+    let end = |unused_id| EndTransaction {
+        transactional_id: to_arc_str(id),
+        producer: producer_epoch(request.producer_id, request.producer_epoch),
+        commit: request.committed,
+        bumps_epoch,
+        unused_id,
+    };
+    let next = ctx.bump_epoch(id, end).await;
+    let next = next.map_err(|code| fencing_code(code, knows_producer_fenced(ctx.version)))?;
+    let mut response = EndTxnResponse::default();
+    if bumps_epoch {
+        (response.producer_id, response.producer_epoch) = (next.id.0.into(), next.epoch);
+    }
+    Ok(response.into())
+}
+
+impl Refuse for WriteTxnMarkersRequest {
+    type Response = WriteTxnMarkersResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> WriteTxnMarkersResponse {
+        markers_response(self, std::iter::repeat(Err(refusal.code)))
+    }
+}
+
+/// Writes the markers of another coordinator, or of an operator who aborts a hanging transaction.
+pub(in crate::api) async fn write_markers(
+    ctx: RequestContext,
+    request: Arc<WriteTxnMarkersRequest>,
+) -> Result<Reply<WriteTxnMarkersResponse>, Refusal> {
+    if !ctx.may(Operation::Alter, Resource::Cluster) {
+        ctx.authorize_on_cluster(Operation::ClusterAction)?;
+    }
+    let mut all = Vec::new();
+    for entry in &request.markers {
+        let marker = Marker {
+            producer: producer_epoch(entry.producer_id, entry.producer_epoch),
+            commit: entry.transaction_result,
+            coordinator_epoch: entry.coordinator_epoch,
+            has_next_epoch: entry
+                .unknown_tagged_fields
+                .contains_key(&tags::HAS_NEXT_EPOCH),
+        };
+        if marker.producer.id.0 < 0 || marker.producer.epoch < 0 {
+            // Kafka fails when it builds such a batch.
+            return Err(ErrorCode::UnknownServerError.into());
+        }
+        for topic in &entry.topics {
+            let name = to_arc_str(&topic.name);
+            all.extend(
+                topic
+                    .partition_indexes
+                    .iter()
+                    .map(|index| (TopicPartition::new(name.clone(), *index), marker)),
+            );
+        }
+    }
+    let writer = ctx.broker.transactions.markers();
+    let writes = stream::iter(all).map(|(partition, marker)| async move {
+        // Many appends in a row may not wait at all. Other tasks must run too.
+        tokio::task::coop::consume_budget().await;
+        writer.write(&partition, marker).await
+    });
+    let results = ctx
+        .node
+        .shutdown
+        .until_stopped(writes.buffered(CONCURRENT_MAX).collect::<Vec<_>>())
+        .await;
+    Ok(markers_response(
+        &request,
+        results.ok_or(ErrorCode::NotLeaderOrFollower)?.into_iter(),
+    )
+    .into())
+}
+
+/// `results` are those of all partitions, in the order of the request.
+fn markers_response(
+    request: &WriteTxnMarkersRequest,
+    mut results: impl Iterator<Item = Result<(), ErrorCode>>,
+) -> WriteTxnMarkersResponse {
+    // Kafka's coordinator may send several entries for a producer, and reads only one result.
+    let mut by_producer: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for marker in &request.markers {
+        let topics = marker.topics.iter().map(|topic| {
+            let partitions =
+                topic
+                    .partition_indexes
+                    .iter()
+                    .zip(&mut results)
+                    .map(|(index, result)| {
+                        WritableTxnMarkerPartitionResult::default()
+                            .with_partition_index(*index)
+                            .with_error_code(result.err().map_or(0, ErrorCode::code))
+                    });
+            WritableTxnMarkerTopicResult::default()
+                .with_name(topic.name.clone())
+                .with_partitions(partitions.collect())
+        });
+        by_producer
+            .entry(marker.producer_id)
+            .or_default()
+            .extend(topics);
+    }
+    let markers = by_producer.into_iter().map(|(id, topics)| {
+        WritableTxnMarkerResult::default()
+            .with_producer_id(id)
+            .with_topics(topics)
+    });
+    WriteTxnMarkersResponse::default().with_markers(markers.collect())
+}

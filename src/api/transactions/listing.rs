@@ -1,0 +1,148 @@
+//! DescribeTransactions: version 0. ListTransactions: versions 0-2 (KIP-664).
+//!
+//! - ListTransactions: v1 a filter by duration (KIP-994) · v2 a filter by pattern (KIP-1152)
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use kafka_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
+use kafka_protocol::messages::{
+    DescribeTransactionsRequest, DescribeTransactionsResponse, ListTransactionsRequest,
+    ListTransactionsResponse, TransactionalId, list_transactions_response,
+};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::api::context::RequestContext;
+use crate::api::serve::{Refuse, Reply};
+use crate::api::text::{to_arc_str, to_str_bytes, topic_name};
+use crate::base::re2::TopicRegex;
+use crate::coordinator::txn::records::TxnState;
+use crate::coordinator::txn::requests::{DescribeTransaction, ListedTransaction};
+use crate::os::{clock, tasks};
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{Operation, Resource};
+
+impl Refuse for DescribeTransactionsRequest {
+    type Response = DescribeTransactionsResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> DescribeTransactionsResponse {
+        let states = self
+            .transactional_ids
+            .iter()
+            .map(|id| refused_state(id, refusal.code));
+        DescribeTransactionsResponse::default().with_transaction_states(states.collect())
+    }
+}
+
+/// Describes each id once, so that a short request cannot ask for many copies of a large state.
+pub(in crate::api) async fn describe(
+    ctx: RequestContext,
+    request: Arc<DescribeTransactionsRequest>,
+) -> Result<Reply<DescribeTransactionsResponse>, Refusal> {
+    let (mut states, mut seen) = (Vec::new(), BTreeSet::new());
+    for id in &request.transactional_ids {
+        if seen.insert(id) {
+            states.push(
+                describe_one(&ctx, id)
+                    .await
+                    .unwrap_or_else(|code| refused_state(id, code)),
+            );
+        }
+        tokio::task::coop::consume_budget().await;
+    }
+    Ok(DescribeTransactionsResponse::default()
+        .with_transaction_states(states)
+        .into())
+}
+
+async fn describe_one(
+    ctx: &RequestContext,
+    id: &TransactionalId,
+) -> Result<TransactionState, ErrorCode> {
+    ctx.authorize(Operation::Describe, Resource::TransactionalId(id))?;
+    let found = ctx
+        .broker
+        .transactions
+        .send(id, DescribeTransaction(to_arc_str(id)))
+        .await?;
+    let found = found.ok_or(ErrorCode::TransactionalIdNotFound)?;
+    let topics = found
+        .topics
+        .into_iter()
+        .flatten()
+        .filter(|it| ctx.visible(Resource::Topic(&it.name)));
+    let topics = topics.map(|it| {
+        TopicData::default()
+            .with_topic(topic_name(&it.name))
+            .with_partitions(it.partitions)
+    });
+    Ok(TransactionState::default()
+        .with_transactional_id(id.clone())
+        .with_transaction_state(StrBytes::from_static_str(found.state.name()))
+        .with_transaction_timeout_ms(found.timeout_ms)
+        .with_transaction_start_time_ms(found.started_ms)
+        .with_producer_id(found.producer_id.0.into())
+        .with_producer_epoch(found.producer_epoch)
+        .with_topics(topics.collect()))
+}
+
+fn refused_state(id: &TransactionalId, code: ErrorCode) -> TransactionState {
+    TransactionState::default()
+        .with_transactional_id(id.clone())
+        .with_error_code(code.code())
+}
+
+pub(in crate::api) async fn list(
+    ctx: RequestContext,
+    request: Arc<ListTransactionsRequest>,
+) -> Result<Reply<ListTransactionsResponse>, Refusal> {
+    let all = ctx.broker.transactions.list().await?;
+    // A pattern may take long on many ids.
+    let listed = tasks::spawn_blocking(move || filtered(&ctx, &request, all)).await;
+    Ok(listed.unwrap_or(Err(ErrorCode::UnknownServerError))?.into())
+}
+
+fn filtered(
+    ctx: &RequestContext,
+    request: &ListTransactionsRequest,
+    mut all: Vec<ListedTransaction>,
+) -> Result<ListTransactionsResponse, ErrorCode> {
+    let pattern = request
+        .transactional_id_pattern
+        .as_deref()
+        .filter(|it| !it.is_empty());
+    let pattern = pattern
+        .map(TopicRegex::compile)
+        .transpose()
+        .map_err(|_| ErrorCode::InvalidRegularExpression)?;
+    let states: BTreeSet<&str> = request.state_filters.iter().map(StrBytes::as_str).collect();
+    let producers: BTreeSet<i64> = request.producer_id_filters.iter().map(|id| id.0).collect();
+    let now_ms = clock::wall_ms();
+    all.retain(|it| {
+        (states.is_empty() || states.contains(it.state.name()))
+            && (producers.is_empty() || producers.contains(&it.producer_id.0))
+            && (request.duration_filter < 0
+                || now_ms.saturating_sub(it.started_ms) > request.duration_filter)
+            && pattern
+                .as_ref()
+                .is_none_or(|pattern| pattern.matches(&as_ascii(&it.transactional_id)))
+            && ctx.visible(Resource::TransactionalId(&it.transactional_id))
+    });
+    let listed = all.iter().map(|it| {
+        list_transactions_response::TransactionState::default()
+            .with_transactional_id(to_str_bytes(&it.transactional_id).into())
+            .with_producer_id(it.producer_id.0.into())
+            .with_transaction_state(StrBytes::from_static_str(it.state.name()))
+    });
+    let unknown = states
+        .into_iter()
+        .filter(|name| !TxnState::NAMES.contains(name));
+    Ok(ListTransactionsResponse::default()
+        .with_unknown_state_filters(unknown.map(to_str_bytes).collect())
+        .with_transaction_states(listed.collect()))
+}
+
+/// Patterns know only ASCII. Other characters become one that only wildcards and negations match.
+fn as_ascii(id: &str) -> String {
+    id.replace(|sign: char| !sign.is_ascii(), "\x7f")
+}

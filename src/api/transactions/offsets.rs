@@ -1,0 +1,135 @@
+//! TxnOffsetCommit: versions 0-5. It is executed like OffsetCommit, but its offsets stay pending
+//! until the marker of their transaction.
+//!
+//! - v2 leader epochs (KIP-320) · v3 members and generations (KIP-447) · v4 TRANSACTION_ABORTABLE ·
+//!   v5 adds the group to the transaction (KIP-890)
+
+use std::sync::Arc;
+
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::txn_offset_commit_response::{
+    TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+};
+use kafka_protocol::messages::{
+    OffsetCommitRequest, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+};
+
+use super::producers::producer_epoch;
+use super::verification::{ProducerProtocol, WritingTransaction};
+use crate::api::context::RequestContext;
+use crate::api::groups::offsets::commit_offsets;
+use crate::api::serve::{Refuse, Reply};
+use crate::coordinator::entry::Producer;
+use crate::coordinator::shards;
+use crate::metadata::names::GROUP_METADATA_TOPIC;
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{Operation, Resource};
+
+impl Refuse for TxnOffsetCommitRequest {
+    type Response = TxnOffsetCommitResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> TxnOffsetCommitResponse {
+        response(self, |_, _| refusal.code)
+    }
+}
+
+pub(in crate::api) async fn commit(
+    ctx: RequestContext,
+    request: Arc<TxnOffsetCommitRequest>,
+) -> Result<Reply<TxnOffsetCommitResponse>, Refusal> {
+    ctx.authorize(
+        Operation::Write,
+        Resource::TransactionalId(&request.transactional_id),
+    )?;
+    let producer = async { verified_producer(&ctx, &request).await.map(Some) };
+    let codes = commit_offsets(&ctx, &as_offset_commit(&request), producer).await?;
+    let code = |topic: usize, partition: usize| match (codes[topic][partition], ctx.version) {
+        (ErrorCode::GroupIdNotFound | ErrorCode::StaleMemberEpoch, _) => {
+            ErrorCode::IllegalGeneration
+        }
+        // Older producers do not retry this error (KAFKA-7296).
+        (ErrorCode::CoordinatorLoadInProgress, ..2) => ErrorCode::CoordinatorNotAvailable,
+        (code, _) => code,
+    };
+    Ok(response(&request, code).into())
+}
+
+async fn verified_producer(
+    ctx: &RequestContext,
+    request: &TxnOffsetCommitRequest,
+) -> Result<Producer, ErrorCode> {
+    if request.group_id.is_empty() {
+        return Err(ErrorCode::InvalidGroupId);
+    }
+    let index = shards::partition_in(ctx.image(), GROUP_METADATA_TOPIC, &request.group_id);
+    let partition = index.and_then(|index| ctx.hosted_partition(GROUP_METADATA_TOPIC, index).ok());
+    let partition = partition.ok_or(ErrorCode::NotCoordinator)?;
+    let producer = producer_epoch(request.producer_id, request.producer_epoch);
+    if producer.id.0 < 0 {
+        return Err(ErrorCode::InvalidProducerIdMapping);
+    }
+    let transaction = WritingTransaction {
+        transactional_id: &request.transactional_id,
+        producer,
+        protocol: match ctx.version {
+            ..4 => ProducerProtocol::Original,
+            4 => ProducerProtocol::KnowsAbortableError,
+            5.. => ProducerProtocol::AddsImplicitly,
+        },
+    };
+    match transaction.verify(ctx, &[(partition, 0)]).await[0] {
+        Ok(verification) => Ok(Producer {
+            id: producer.id,
+            epoch: producer.epoch,
+            verification,
+        }),
+        Err(code) if transaction.needs_retriable_code(code) => {
+            Err(ErrorCode::CoordinatorLoadInProgress)
+        }
+        Err(ErrorCode::NotLeaderOrFollower | ErrorCode::KafkaStorageError) => {
+            Err(ErrorCode::NotCoordinator)
+        }
+        Err(ErrorCode::UnknownTopicOrPartition) => Err(ErrorCode::CoordinatorNotAvailable),
+        Err(code) => Err(code),
+    }
+}
+
+fn as_offset_commit(request: &TxnOffsetCommitRequest) -> OffsetCommitRequest {
+    let topics = request.topics.iter().map(|topic| {
+        let partitions = topic.partitions.iter().map(|it| {
+            OffsetCommitRequestPartition::default()
+                .with_partition_index(it.partition_index)
+                .with_committed_offset(it.committed_offset)
+                .with_committed_leader_epoch(it.committed_leader_epoch)
+                .with_committed_metadata(it.committed_metadata.clone())
+        });
+        OffsetCommitRequestTopic::default()
+            .with_name(topic.name.clone())
+            .with_partitions(partitions.collect())
+    });
+    OffsetCommitRequest::default()
+        .with_group_id(request.group_id.clone())
+        .with_generation_id_or_member_epoch(request.generation_id)
+        .with_member_id(request.member_id.clone())
+        .with_group_instance_id(request.group_instance_id.clone())
+        .with_topics(topics.collect())
+}
+
+fn response(
+    request: &TxnOffsetCommitRequest,
+    code: impl Fn(usize, usize) -> ErrorCode,
+) -> TxnOffsetCommitResponse {
+    let topics = request.topics.iter().enumerate().map(|(at, topic)| {
+        let partitions = topic.partitions.iter().enumerate().map(|(nth, it)| {
+            TxnOffsetCommitResponsePartition::default()
+                .with_partition_index(it.partition_index)
+                .with_error_code(code(at, nth).code())
+        });
+        TxnOffsetCommitResponseTopic::default()
+            .with_name(topic.name.clone())
+            .with_partitions(partitions.collect())
+    });
+    TxnOffsetCommitResponse::default().with_topics(topics.collect())
+}

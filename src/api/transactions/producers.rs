@@ -1,0 +1,286 @@
+//! InitProducerId: versions 0-5. DescribeProducers: version 0. AllocateProducerIds: version 0.
+//!
+//! - Without a transactional id, InitProducerId always returns a new producer id with epoch 0.
+//! - InitProducerId: v2 flexible · v3 the producer's present id (KIP-360) · v4 PRODUCER_FENCED
+//!   (KIP-588) · v5 TRANSACTION_ABORTABLE (KIP-890)
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::messages::describe_producers_response::{
+    PartitionResponse, ProducerState, TopicResponse,
+};
+use kafka_protocol::messages::{
+    AllocateProducerIdsRequest, AllocateProducerIdsResponse, DescribeProducersRequest,
+    DescribeProducersResponse, InitProducerIdRequest, InitProducerIdResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::api::context::RequestContext;
+use crate::api::controller::ControllerContext;
+use crate::api::serve::{Refuse, Reply};
+use crate::api::text::{error_message, to_arc_str};
+use crate::base::{NodeId, ProducerId};
+use crate::controller::requests::{AllocateProducerIds, ProducerIdBlock};
+use crate::coordinator::txn::TxnMachine;
+use crate::coordinator::txn::requests::{InitProducer, NotBumped, ProducerEpoch};
+use crate::log::producers::ActiveProducer;
+use crate::machine::request::Request;
+use crate::metadata::names;
+use crate::os::tasks;
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{Operation, Resource};
+
+/// The value of a producer id or producer epoch that is not set.
+const NO_PRODUCER_ID: i64 = -1;
+
+/// The longest time that a request waits for the controller to assign producer ids.
+const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(in crate::api) fn producer_epoch(
+    id: kafka_protocol::messages::ProducerId,
+    epoch: i16,
+) -> ProducerEpoch {
+    let id = ProducerId(id.0);
+    ProducerEpoch { id, epoch }
+}
+
+/// Replaces PRODUCER_FENCED for producers from before KIP-588.
+pub(super) fn fencing_code(code: ErrorCode, knows_producer_fenced: bool) -> ErrorCode {
+    match code == ErrorCode::ProducerFenced && !knows_producer_fenced {
+        true => ErrorCode::InvalidProducerEpoch,
+        false => code,
+    }
+}
+
+impl RequestContext {
+    /// Sends a request to the transaction coordinator, with an unused producer id if it needs one.
+    pub(super) async fn bump_epoch<A>(
+        &self,
+        transactional_id: &str,
+        request: impl Fn(Option<ProducerId>) -> A,
+    ) -> Result<ProducerEpoch, ErrorCode>
+    where
+        A: Request<TxnMachine, Response = Result<ProducerEpoch, NotBumped>>,
+    {
+        let mut unused_id = None;
+        loop {
+            match self
+                .broker
+                .transactions
+                .send(transactional_id, request(unused_id))
+                .await?
+            {
+                Ok(producer) => return Ok(producer),
+                Err(NotBumped::Refused(code)) => return Err(code),
+                Err(NotBumped::NeedsProducerId) => {
+                    unused_id = Some(Box::pin(self.new_producer_id()).await?)
+                }
+            }
+        }
+    }
+
+    /// Returns an unused producer id. Without a controller, the error makes the client retry.
+    async fn new_producer_id(&self) -> Result<ProducerId, ErrorCode> {
+        let allocation = self
+            .broker
+            .producer_ids
+            .allocate(|| self.request_producer_ids());
+        let allocated = tokio::time::timeout(ALLOCATION_TIMEOUT, allocation).await;
+        allocated
+            .ok()
+            .and_then(Result::ok)
+            .ok_or(ErrorCode::CoordinatorLoadInProgress)
+    }
+
+    async fn request_producer_ids(&self) -> Result<ProducerIdBlock, Refusal> {
+        let request = AllocateProducerIdsRequest::default()
+            .with_broker_id(self.node.node_id.0.into())
+            .with_broker_epoch(self.broker.broker_epoch);
+        let response = self
+            .broker
+            .controller
+            .call(&request, ALLOCATION_TIMEOUT)
+            .await;
+        let response = response.map_err(|_| ErrorCode::RequestTimedOut)?;
+        ErrorCode::check(response.error_code)?;
+        Ok(ProducerIdBlock {
+            first: ProducerId(response.producer_id_start.0),
+            len: response.producer_id_len,
+        })
+    }
+}
+
+/// Assigns the next block of producer ids to a broker.
+pub(in crate::api) async fn allocate_producer_ids(
+    ctx: ControllerContext,
+    request: Arc<AllocateProducerIdsRequest>,
+) -> Result<Reply<AllocateProducerIdsResponse>, Refusal> {
+    ctx.authorize_node()?;
+    let allocation = AllocateProducerIds {
+        broker_id: NodeId(request.broker_id.0),
+        broker_epoch: request.broker_epoch,
+    };
+    let block = ctx.controller.active.send(allocation).await?;
+    Ok(AllocateProducerIdsResponse::default()
+        .with_producer_id_start(block.first.0.into())
+        .with_producer_id_len(block.len)
+        .into())
+}
+
+impl Refuse for InitProducerIdRequest {
+    type Response = InitProducerIdResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> InitProducerIdResponse {
+        InitProducerIdResponse::default()
+            .with_error_code(refusal.code.code())
+            .with_producer_id((-1).into())
+            .with_producer_epoch(-1)
+    }
+}
+
+pub(in crate::api) async fn init_producer_id(
+    ctx: RequestContext,
+    request: Arc<InitProducerIdRequest>,
+) -> Result<Reply<InitProducerIdResponse>, Refusal> {
+    match &request.transactional_id {
+        Some(id) => ctx.authorize(Operation::Write, Resource::TransactionalId(id))?,
+        None if ctx.may(Operation::IdempotentWrite, Resource::Cluster) => {}
+        // Whoever may write to some topic may do so with idempotence (KIP-679).
+        None if ctx.may(Operation::Write, Resource::AnyTopic) => {}
+        None => return Err(ErrorCode::ClusterAuthorizationFailed.into()),
+    }
+    // The producer id and the epoch must be both set or both absent (KIP-360).
+    if (request.producer_id.0 == NO_PRODUCER_ID)
+        != (i64::from(request.producer_epoch) == NO_PRODUCER_ID)
+    {
+        return Err(ErrorCode::InvalidRequest.into());
+    }
+    let producer = match &request.transactional_id {
+        None => ProducerEpoch {
+            id: ctx.new_producer_id().await?,
+            epoch: 0,
+        },
+        Some(id) => init_transactional(&ctx, id, &request).await?,
+    };
+    let response = InitProducerIdResponse::default()
+        .with_producer_id(producer.id.0.into())
+        .with_producer_epoch(producer.epoch);
+    Ok(response.into())
+}
+
+async fn init_transactional(
+    ctx: &RequestContext,
+    id: &StrBytes,
+    request: &InitProducerIdRequest,
+) -> Result<ProducerEpoch, ErrorCode> {
+    let timeout_ms = request.transaction_timeout_ms;
+    let timeouts = 1..=ctx.node.options.startup_config().transaction_max_timeout_ms;
+    // The coordinator refuses an empty id, and that error comes first.
+    if !id.is_empty() && !timeouts.contains(&timeout_ms) {
+        return Err(ErrorCode::InvalidTransactionTimeout);
+    }
+    let current = Some(producer_epoch(request.producer_id, request.producer_epoch))
+        .filter(|it| it.id.0 != NO_PRODUCER_ID);
+    let init = |unused_id| InitProducer {
+        transactional_id: to_arc_str(id),
+        timeout_ms,
+        current,
+        unused_id,
+    };
+    ctx.bump_epoch(id, init)
+        .await
+        .map_err(|code| fencing_code(code, ctx.version >= 4))
+}
+
+impl Refuse for DescribeProducersRequest {
+    type Response = DescribeProducersResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> DescribeProducersResponse {
+        let topics = self.topics.iter().map(|topic| {
+            let partitions = topic.partition_indexes.iter();
+            let refused = partitions
+                .map(|index| refused_partition(*index, refusal.code, error_message(refusal)));
+            TopicResponse::default()
+                .with_name(topic.name.clone())
+                .with_partitions(refused.collect())
+        });
+        DescribeProducersResponse::default().with_topics(topics.collect())
+    }
+}
+
+pub(in crate::api) async fn describe_producers(
+    ctx: RequestContext,
+    request: Arc<DescribeProducersRequest>,
+) -> Result<Reply<DescribeProducersResponse>, Refusal> {
+    let mut response = DescribeProducersResponse::default();
+    for topic in &request.topics {
+        let name = topic.name.as_str();
+        // Duplicates in a request are described once, since a description is much larger.
+        let indexes: BTreeSet<i32> = topic.partition_indexes.iter().copied().collect();
+        let mut partitions = Vec::with_capacity(indexes.len());
+        for index in &indexes {
+            partitions.push(match check_topic(&ctx, name) {
+                Ok(()) => described_partition(*index, active_producers(&ctx, name, *index).await),
+                Err(refusal) => refused_partition(*index, refusal.code, error_message(&refusal)),
+            });
+        }
+        response.topics.push(
+            TopicResponse::default()
+                .with_name(topic.name.clone())
+                .with_partitions(partitions),
+        );
+    }
+    Ok(response.into())
+}
+
+fn check_topic(ctx: &RequestContext, name: &str) -> Result<(), Refusal> {
+    names::validate_topic_name(name)?;
+    ctx.authorize(Operation::Read, Resource::Topic(name))?;
+    match ctx.image().topics.topic_by_name(name) {
+        Some(_) => Ok(()),
+        None => Err(ErrorCode::UnknownTopicOrPartition.into()),
+    }
+}
+
+async fn active_producers(
+    ctx: &RequestContext,
+    topic: &str,
+    index: i32,
+) -> Result<Vec<ActiveProducer>, ErrorCode> {
+    let partition = ctx.hosted_partition(topic, index)?;
+    partition.check_leader_epoch(-1)?;
+    // An append may hold the lock of the log while it waits for the disk.
+    let producers = tasks::spawn_blocking(move || partition.with_log(|log| log.active_producers()));
+    producers.await.map_err(|_| ErrorCode::UnknownServerError)
+}
+
+fn described_partition(
+    index: i32,
+    active_producers: Result<Vec<ActiveProducer>, ErrorCode>,
+) -> PartitionResponse {
+    let producers = match active_producers {
+        Ok(producers) => producers,
+        Err(code) => return refused_partition(index, code, None),
+    };
+    let producers = producers.into_iter().map(|producer| {
+        ProducerState::default()
+            .with_producer_id(producer.producer_id.into())
+            .with_producer_epoch(producer.epoch.into())
+            .with_last_sequence(producer.last_sequence)
+            .with_last_timestamp(producer.last_timestamp)
+            .with_coordinator_epoch(producer.coordinator_epoch)
+            .with_current_txn_start_offset(producer.txn_start_offset.unwrap_or(-1))
+    });
+    PartitionResponse::default()
+        .with_partition_index(index)
+        .with_active_producers(producers.collect())
+}
+
+fn refused_partition(index: i32, code: ErrorCode, message: Option<StrBytes>) -> PartitionResponse {
+    PartitionResponse::default()
+        .with_partition_index(index)
+        .with_error_code(code.code())
+        .with_error_message(message)
+}
