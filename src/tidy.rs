@@ -175,11 +175,11 @@ const PURE_MODULES: &[&str] = &[
     "machine/mod.rs",
     "protocol/codec.rs",
     "protocol/error.rs",
-    "replica/fetch_state.rs",
-    "replica/follower_progress.rs",
-    "replica/isr.rs",
-    "replica/leadership.rs",
-    "replica/withdrawal.rs",
+    "replica/replication/fetch_state.rs",
+    "replica/partition/follower_progress.rs",
+    "replica/partition/isr.rs",
+    "replica/partition/leadership.rs",
+    "replica/partition/withdrawal.rs",
 ];
 const IMPURE_WORDS: &[&str] = &["tokio::", ".await"];
 

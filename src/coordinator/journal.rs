@@ -16,8 +16,9 @@ use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::compress::Compression;
 use crate::protocol::records::control::ControlRecord;
 use crate::replica::fault::PartitionFault;
+use crate::replica::partition::commit;
 use crate::replica::partition::{self, Partition};
-use crate::replica::{RejectionReason, TransactionVerification, commit};
+use crate::replica::{RejectionReason, TransactionVerification};
 
 /// The base sequence of transaction markers (`RecordBatch.NO_SEQUENCE`).
 const NO_SEQUENCE: i32 = -1;

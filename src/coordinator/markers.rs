@@ -29,10 +29,11 @@ use crate::os::clock;
 use crate::os::tasks::Tasks;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::tags;
+use crate::replica::TransactionVerification;
 use crate::replica::fault::PartitionFault;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::NotAppended;
-use crate::replica::{TransactionVerification, commit};
+use crate::replica::partition::commit;
 
 /// The delay between two attempts doubles between these bounds.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);

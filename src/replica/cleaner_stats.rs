@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use super::config::duration_from_ms;
+use super::partition::config::duration_from_ms;
 use crate::log::clean::cleaner::CompactionStats;
 use crate::os::clock;
 

@@ -9,10 +9,10 @@ use tokio::sync::watch;
 
 use super::background_work::{BackgroundWork, PendingDeletion};
 use super::cleaner_stats;
-use super::config::duration_from_ms;
 use super::fault::PartitionFault;
 use super::partition::Partition;
-use super::replica_move::MoveQueue;
+use super::partition::config::duration_from_ms;
+use super::partition::replica_move::MoveQueue;
 use crate::base::{FastMap, LeaderEpoch, NodeId, TopicId, TopicPartition};
 use crate::config::options::Options;
 use crate::log::dirs::LogDirs;

@@ -8,9 +8,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tracing::{debug, error, info};
 
-use super::config::{self, PartitionConfig};
-use super::isr::LeaderAndIsr;
 use super::manager::ReplicaManager;
+use super::partition::config::{self, PartitionConfig};
+use super::partition::isr::LeaderAndIsr;
 use super::partition::{Partition, Removal};
 use crate::base::{DirectoryId, NodeId, TopicId, TopicPartition};
 use crate::log::dirs::CreateLogError;

@@ -1,84 +1,31 @@
 //! The partitions that have a replica on this node.
 //!
-//! All partitions:
+//! - `partition`: one partition, with its log, its leader and its waiting requests.
 //! - `manager`: owns the log directories and the partitions.
-//! - `startup`: loads the existing logs. - `metadata_updates`: applies metadata changes.
-//! - `maintenance`, `background_work`: checkpoints, flushes, file removals, and their queue.
-//! - `failed_dirs`: takes failed log directories offline.
-//! - `lost_logs`: keeps replicas that have lost their log from leading.
-//! - `dir_moves`, `replica_move`: move replicas between log directories. - `dir_assignments`: reports
-//!   the log directory of each replica to the controller.
+//! - `metadata_updates`: applies metadata changes to them.
+//! - `replication`: fetches from leaders, and reports changes of the ISR.
+//! - `dirs`: loads logs, moves them between log directories, and handles failed directories.
+//! - `background`: checkpoints, retention, compaction and the expiry of producers.
 //!
-//! One partition:
-//! - `partition`: appends, reads, offsets. - `isr`: its leader and in-sync replicas.
-//! - `wait_list`, `commit`: wait for a change of the partition, and until records are committed.
-//! - `verify`: guards the first write of a transaction.
-//! - `durability`: flushes that produce responses wait for.
-//! - `config`: the configuration of a topic's partitions. - `fault`: why an operation failed.
-//!
-//! Replication:
-//! - `leadership`, `follower_progress`: decide the role, the high watermark and changes of the ISR.
-//! - `alter_isr`: sends these changes to the controller.
-//! - `replication`: assigns partitions to fetchers. - `fetcher`: fetches from one leader.
-//! - `fetch_state`: decides when to fetch and where to truncate.
-//! - `follower_append`, `truncation`, `compaction_lock`: change the log of a follower.
-//! - `missed_markers`: finds transactions whose marker was compacted away before a follower had it.
-//! - `withdrawal`: decides when a replica that cannot write leaves the ISR.
-//! - `replication_stats`: the values of metrics.
-//!
-//! Periodic work:
-//! - `partition_rounds`, `changed_partitions`: select the partitions that need work. - `retention`: deletes old segments.
-//! - `log_cleaner`, `cleaner_stats`: log compaction and its statistics. - `producer_expiry`: removes
-//!   the state of inactive producers. - `throttler`: limits the bytes per second.
-//!
-//! Log messages:
-//! - `recovery_progress`: the progress of a recovery.
+//! What these share:
+//! - `background_work`: the queue in which partitions leave work for `background`.
+//! - `changed_partitions`: the partitions that the next round of periodic work visits.
+//! - `cleaner_stats`: the statistics of compaction.
+//! - `throttler`: limits the bytes per second of compaction and of moves.
+//! - `fault`: why an operation failed.
 
-mod alter_isr;
+mod background;
 pub(crate) mod background_work;
 mod changed_partitions;
 pub(crate) mod cleaner_stats;
-pub(crate) mod commit;
-mod compaction_lock;
-mod config;
-pub(crate) mod dir_assignments;
-mod dir_moves;
-pub(crate) mod durability;
-mod failed_dirs;
+pub(crate) mod dirs;
 pub(crate) mod fault;
-mod fetch_state;
-mod fetcher;
-mod follower_append;
-pub(crate) mod follower_progress;
-mod isr;
-mod leadership;
-mod log_cleaner;
-mod lost_logs;
-mod maintenance;
 pub(crate) mod manager;
 mod metadata_updates;
-mod missed_markers;
 pub(crate) mod partition;
-mod partition_rounds;
-mod producer_expiry;
-mod recovery_progress;
-mod replica_move;
-mod replication;
-pub(crate) mod replication_stats;
-mod retention;
-mod startup;
+pub(crate) mod replication;
 mod throttler;
-mod truncation;
-mod verify;
-pub(crate) mod wait_list;
-mod withdrawal;
 
-#[cfg(test)]
-mod dir_moves_test;
-#[cfg(test)]
-mod follower_test;
-#[cfg(test)]
-mod leadership_test;
 #[cfg(test)]
 mod reassignment_test;
 #[cfg(test)]

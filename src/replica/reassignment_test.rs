@@ -8,9 +8,9 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use tokio::sync::Notify;
 
-use super::commit;
-use super::dir_moves_test::{ME, TOPIC, TestNode, topic_partition};
+use super::dirs::moves_test::{ME, TOPIC, TestNode, topic_partition};
 use super::fault::PartitionFault;
+use super::partition::commit;
 use crate::base::{DirectoryId, LeaderEpoch, NodeId};
 use crate::metadata::changes::Changes;
 use crate::metadata::image::MetadataImage;

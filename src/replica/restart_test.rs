@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use super::dir_moves_test::{TestNode, batches, topic_partition};
+use super::dirs::moves_test::{TestNode, batches, topic_partition};
 use super::partition::Removal;
 use crate::log::log::Log;
 use crate::os::disk::{Disk, OpenMode, TempDir};

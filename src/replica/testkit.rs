@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::isr::LeaderAndIsr;
 use super::partition::Partition;
+use super::partition::isr::LeaderAndIsr;
 use crate::base::{LeaderEpoch, NodeId, TopicId, TopicPartition, Uuid};
 use crate::log::config::LogConfig;
 use crate::log::testkit::{new_log, open_log_dirs};

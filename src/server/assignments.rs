@@ -17,7 +17,7 @@ use crate::base::{DirectoryId, TopicId};
 use crate::client::ControllerChannel;
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
-use crate::replica::dir_assignments::DirAssignmentReport;
+use crate::replica::dirs::assignments::DirAssignmentReport;
 use crate::replica::manager::ReplicaManager;
 
 /// The number of replicas in one request (AssignReplicasToDirsRequest.MAX_ASSIGNMENTS_PER_REQUEST).

@@ -22,7 +22,7 @@ use crate::os::tasks::Tasks;
 use crate::quorum::QuorumView;
 use crate::replica::cleaner_stats::CleanerStats;
 use crate::replica::manager::ReplicaManager;
-use crate::replica::replication_stats::ReplicationStats;
+use crate::replica::replication::stats::ReplicationStats;
 
 /// The number of clients that are served at once; others wait.
 const MAX_CLIENTS: usize = 8;

@@ -27,7 +27,10 @@ const ROOT: &str = "root";
 const MODULES_BY_LOGGER: &[(&str, &str)] = &[
     ("kafka.authorizer.logger", "barnabas::security"),
     ("kafka.cluster", "barnabas::replica"),
-    ("kafka.log.LogCleaner", "barnabas::replica::log_cleaner"),
+    (
+        "kafka.log.LogCleaner",
+        "barnabas::replica::background::log_cleaner",
+    ),
     ("kafka.log", "barnabas::log"),
     ("kafka.network", "barnabas::net"),
     ("kafka.network.RequestChannel$", REQUEST_LOG_TARGET),
@@ -43,11 +46,11 @@ const MODULES_BY_LOGGER: &[(&str, &str)] = &[
     ("org.apache.kafka.storage.internals", "barnabas::log"),
     (
         "org.apache.kafka.storage.internals.log.Cleaner",
-        "barnabas::replica::log_cleaner",
+        "barnabas::replica::background::log_cleaner",
     ),
     (
         "org.apache.kafka.storage.internals.log.LogCleaner",
-        "barnabas::replica::log_cleaner",
+        "barnabas::replica::background::log_cleaner",
     ),
     ("state.change.logger", "barnabas::replica"),
 ];

@@ -23,8 +23,8 @@ use crate::metadata::image::configs::Resource;
 use crate::metadata::names;
 use crate::os::clock;
 use crate::protocol::error::{ErrorCode, Refusal};
-use crate::replica::commit;
 use crate::replica::partition::Partition;
+use crate::replica::partition::commit;
 use crate::security::acl::{self, Operation};
 
 impl Refuse for DeleteRecordsRequest {

@@ -34,8 +34,8 @@ use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::produce::ProduceResponseFrame;
 use crate::protocol::records::batch::{self, BatchHeader};
 use crate::protocol::records::compress::Codec;
-use crate::replica::commit;
 use crate::replica::fault::PartitionFault;
+use crate::replica::partition::commit;
 use crate::replica::partition::{NotAppended, Partition};
 use crate::security::acl::{Operation, Resource};
 

@@ -12,7 +12,7 @@ use crate::base::LeaderEpoch;
 use crate::log::read::{LogSlice, LookupResult, ReadRange, ReadableBytes};
 use crate::protocol::chunk::FileSlice;
 use crate::protocol::error::ErrorCode;
-use crate::replica::follower_progress::FollowerFetch;
+use crate::replica::partition::follower_progress::FollowerFetch;
 use crate::replica::partition::{FetchIsolation, LogOffsetSnapshot, Partition};
 
 /// The result of reading one partition.

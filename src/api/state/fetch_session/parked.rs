@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::replica::wait_list::{WaitList, WaitRegistration};
+use crate::replica::partition::wait_list::{WaitList, WaitRegistration};
 
 /// Partitions by their position in the session.
 #[derive(Debug)]

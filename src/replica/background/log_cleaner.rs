@@ -1,0 +1,366 @@
+//! Compacts logs in the background, like Kafka's LogCleaner. Rounds are at least
+//! `log.cleaner.backoff.ms` apart and visit partitions that changed or have records that became old
+//! enough. The log with the highest ratio of dirty bytes comes first.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tracing::{debug, error, info};
+
+use crate::config::BrokerConfig;
+use crate::log::clean::cleanable::CleanableRange;
+use crate::log::clean::cleaner::{
+    self, CleanerBuffers, CleaningError, CleaningJob, CleaningSignal, CompactionStats,
+};
+use crate::log::dirs::log_dir::LogDir;
+use crate::log::fault::Fault;
+use crate::os::clock;
+use crate::os::tasks::{self, Tasks};
+use crate::replica::changed_partitions::{PartitionKey, VisitTimers, WallClockMs};
+use crate::replica::cleaner_stats::{CleanerStats, UncleanableLogs, as_percent, recopy_percent};
+use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::config::duration_from_ms;
+use crate::replica::partition::{FetchIsolation, Partition};
+use crate::replica::throttler::Throttler;
+
+/// Time between two progress messages of a long compaction.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+/// Number of bytes between two checks of the I/O rate limit.
+const THROTTLE_STEP_BYTES: u64 = 64 << 10;
+
+/// A partition whose log has enough dirty records to be compacted.
+struct Candidate {
+    partition: Arc<Partition>,
+    dir: Arc<LogDir>,
+    part: CleanableRange,
+    /// The generation of the partition's compaction lock in which `part` was selected.
+    generation: u32,
+}
+
+impl Partition {
+    /// Applies retention, and finds the part of the log to compact. Also returns the wall-clock
+    /// time in milliseconds at which to check the partition again.
+    fn candidate_and_next_check_ms(self: &Arc<Self>) -> (Option<Candidate>, Option<WallClockMs>) {
+        let next_ms = self.apply_retention();
+        let is_compacted = self.reader().config().compact;
+        if !self.may_be_cleaned() || !is_compacted || self.is_uncleanable.load(Ordering::Acquire) {
+            return (None, next_ms);
+        }
+        let generation = self.compaction.generation();
+        let stable = self.offsets().end_offset(FetchIsolation::TxnCommitted);
+        let dir = self.dir();
+        let cleaned_to = dir.cleaned_to(&self.name);
+        let now_ms = clock::wall_ms();
+        match self.reader().cleanable_range(stable, cleaned_to, now_ms) {
+            Ok(part) => {
+                let next_ms = [next_ms, part.next_check_ms].into_iter().flatten().min();
+                let candidate = part.is_due.then(|| Candidate {
+                    partition: self.clone(),
+                    dir,
+                    part,
+                    generation,
+                });
+                (candidate, next_ms)
+            }
+            // A truncation has changed the files, and queues the partition again.
+            Err(_) if self.compaction.generation() != generation => (None, next_ms),
+            Err(fault) => {
+                self.handle_clean_fault(fault);
+                (None, None)
+            }
+        }
+    }
+
+    /// Takes the directory offline after a disk error. A log that cannot be parsed is excluded from
+    /// compaction (LogCleanerManager.markPartitionUncleanable).
+    fn handle_clean_fault(&self, fault: Fault) {
+        if let Fault::Disk { .. } = fault {
+            return self.report_fault(&fault);
+        }
+        self.is_uncleanable.store(true, Ordering::Release);
+        error!(partition = %self.name, %fault, "a log is not compacted any more");
+    }
+
+    /// Whether the log may be compacted. During a move its segments are being copied, so it is
+    /// compacted afterwards (LogManager.abortAndPauseCleaning).
+    fn may_be_cleaned(&self) -> bool {
+        !self.is_removed() && !self.is_offline() && !self.is_moving()
+    }
+
+    fn finish_cleaning(
+        &self,
+        candidate: &Candidate,
+        cleaned: &CompactionStats,
+        duration: Duration,
+    ) {
+        let Candidate { dir, part, .. } = candidate;
+        info!(
+            partition = %self.name,
+            dirty_from = part.first_dirty,
+            dirty_to = cleaned.end_offset,
+            index_bytes_read = cleaned.map_bytes_read,
+            index_records_read = cleaned.map_records_read,
+            bytes_read = cleaned.bytes_read,
+            bytes_written = cleaned.bytes_written,
+            records_read = cleaned.records_read,
+            records_written = cleaned.records_written,
+            keyless_records = cleaned.invalid_records,
+            clean_time_secs = duration.as_secs_f64(),
+            buffer_utilization_percent = as_percent(cleaned.map_utilization),
+            cleaner_recopy_percent = recopy_percent(cleaned),
+            compaction_delay_secs = part.delay_ms / 1000,
+            "a log is compacted"
+        );
+        if cleaned.end_offset < part.first_uncleanable {
+            // The key map was full, so another compaction is needed for the remaining records.
+            self.queue_for_cleanup();
+        }
+        self.background.request_checkpoint();
+        if self.is_moving() || !Arc::ptr_eq(dir, &self.dir()) {
+            // The new directory may have a copy of the records before this compaction.
+            self.queue_for_cleanup();
+        } else if let Err(fault) = dir.set_cleaner_offset(&self.name, Some(cleaned.end_offset)) {
+            self.report_fault(&fault);
+        }
+        if self.is_removed() {
+            // The partition was deleted during the compaction. Its checkpoint must not apply to a
+            // new topic of the same name. A failed write is corrected by the next update of the
+            // file.
+            let _ = dir.set_cleaner_offset(&self.name, None);
+        }
+    }
+}
+
+impl ReplicaManager {
+    pub(super) fn start_log_cleaner(self: &Arc<Self>, tasks: &Tasks) {
+        if !self.options.startup_config().log_cleaner_enable {
+            return;
+        }
+        let (this, group) = (self.clone(), tasks.clone());
+        let work = async move { this.run_log_cleaner(&group).await };
+        tasks.spawn("log-cleaner", work);
+    }
+
+    pub(crate) fn cleaner_stats(&self) -> CleanerStats {
+        let mut stats = self.cleaner_stats.lock().stats();
+        stats.uncleanable = self
+            .dirs()
+            .dirs()
+            .iter()
+            .map(|dir| UncleanableLogs {
+                directory: dir.path().to_owned(),
+                ..UncleanableLogs::default()
+            })
+            .collect();
+        for partition in self.partitions() {
+            if !partition.is_uncleanable.load(Ordering::Acquire) {
+                continue;
+            }
+            let dir = partition.dir();
+            let mut all = stats.uncleanable.iter_mut();
+            if let Some(logs) = all.find(|it| it.directory == dir.path()) {
+                logs.partitions += 1;
+                logs.bytes += partition.reader().size();
+            }
+        }
+        stats
+    }
+
+    async fn run_log_cleaner(self: Arc<Self>, tasks: &Tasks) {
+        let mut due = VisitTimers::default();
+        loop {
+            tokio::select! {
+                biased;
+                () = tasks.stopped() => return,
+                () = self.background.cleaning.wait_until_not_empty() => {}
+                () = due.wait_for_next() => {}
+            }
+            let now = clock::now();
+            let keys = due.take_due(&self.background.cleaning, now);
+            let at = (now, clock::wall_ms());
+            // A shutdown waits for this, because logs must not be closed while segments are
+            // replaced.
+            for (key, next_ms) in self.clean_partitions(keys, tasks).await {
+                due.set_timer(key, next_ms, at);
+            }
+            let pause = self.options.current().config.log_cleaner_backoff_ms;
+            tokio::select! {
+                biased;
+                () = tasks.stopped() => return,
+                () = clock::sleep(duration_from_ms(pause)) => {}
+            }
+        }
+    }
+
+    /// Compacts the partitions that need it. Returns the partitions to check again without a
+    /// change, with the wall-clock time in milliseconds.
+    async fn clean_partitions(
+        self: &Arc<Self>,
+        keys: HashSet<PartitionKey>,
+        tasks: &Tasks,
+    ) -> Vec<(PartitionKey, WallClockMs)> {
+        let this = self.clone();
+        let checked = tasks::spawn_blocking(move || this.candidates_and_next_checks(keys)).await;
+        let (mut candidates, next) = checked.unwrap_or_default();
+        // Workers take candidates from the end.
+        candidates.sort_by(|a, b| a.part.dirty_ratio().total_cmp(&b.part.dirty_ratio()));
+        let ratios = candidates.iter().map(|it| it.part.dirty_ratio());
+        self.cleaner_stats.lock().begin_round(ratios);
+        let threads = self.options.current().config.log_cleaner_threads;
+        let threads = usize::try_from(threads).unwrap_or(0).min(candidates.len());
+        let shared = Arc::new(CleaningRound {
+            candidates: Mutex::new(candidates),
+            throttler: Throttler::new(),
+            tasks: tasks.clone(),
+        });
+        let workers = (0..threads).map(|_| {
+            let (this, shared) = (self.clone(), shared.clone());
+            tasks::spawn_blocking(move || this.clean_candidates(&shared))
+        });
+        for ended in futures_util::future::join_all(workers).await {
+            if ended.is_err() {
+                self.cleaner_stats.lock().record_panic();
+                error!(
+                    "a log was not compacted, because the compaction panicked; this is a bug in the broker"
+                );
+            }
+        }
+        next
+    }
+
+    fn candidates_and_next_checks(
+        &self,
+        keys: HashSet<PartitionKey>,
+    ) -> (Vec<Candidate>, Vec<(PartitionKey, WallClockMs)>) {
+        let mut candidates = Vec::new();
+        let mut next = Vec::new();
+        for key in keys {
+            let Some(partition) = self.partition(key.0, key.1) else {
+                continue;
+            };
+            let (candidate, next_ms) = partition.candidate_and_next_check_ms();
+            candidates.extend(candidate);
+            next.extend(next_ms.map(|next_ms| (key, next_ms)));
+        }
+        (candidates, next)
+    }
+
+    fn clean_candidates(&self, round: &CleaningRound) {
+        let next = || round.candidates.lock().pop();
+        while let Some(candidate) = next()
+            && !round.tasks.is_stopping()
+        {
+            self.clean_candidate(&candidate, round);
+        }
+    }
+
+    fn clean_candidate(&self, candidate: &Candidate, round: &CleaningRound) {
+        let Candidate {
+            partition, part, ..
+        } = candidate;
+        let Some(_running) = partition.compaction.begin(candidate.generation) else {
+            return partition.queue_for_cleanup();
+        };
+        let is_interrupted = || partition.compaction.generation() != candidate.generation;
+        let started = clock::now();
+        debug!(partition = %partition.name, ?part, "a log is being compacted");
+        let mut progress = CleaningProgress::new(started);
+        let cleaned = cleaner::clean_log(CleaningJob {
+            log: &partition.log,
+            range: *part,
+            memory: memory_per_thread(&self.options.current().config),
+            now_ms: clock::wall_ms(),
+            keeps_expired: !partition.leader_and_isr().has_all_in_sync(),
+            throttle: &mut |bytes| {
+                let throttled = progress.add_bytes(bytes, partition);
+                if throttled > 0 {
+                    self.cleaner_stats.lock().record_io(throttled);
+                    let rate = || {
+                        let options = self.options.current();
+                        options.config.log_cleaner_io_max_bytes_per_second
+                    };
+                    round
+                        .throttler
+                        .throttle(throttled, rate, &round.tasks, is_interrupted);
+                }
+                match round.tasks.is_stopping() || is_interrupted() || !partition.may_be_cleaned() {
+                    true => CleaningSignal::Stop,
+                    false => CleaningSignal::Continue,
+                }
+            },
+            on_replaced: &mut |files| partition.delete_files_later(files),
+        });
+        match cleaned {
+            Ok(cleaned) => {
+                let took = clock::now().duration_since(started);
+                let stats = &self.cleaner_stats;
+                stats
+                    .lock()
+                    .record_compaction(&cleaned, took, part.delay_ms);
+                partition.finish_cleaning(candidate, &cleaned, took);
+            }
+            Err(CleaningError::Aborted) => partition.queue_for_cleanup(),
+            // The files of a deleted partition are gone, so errors are expected.
+            Err(CleaningError::Fault(_)) if partition.is_removed() => {}
+            Err(CleaningError::Fault(fault)) => partition.handle_clean_fault(fault),
+        }
+    }
+}
+
+struct CleaningRound {
+    candidates: Mutex<Vec<Candidate>>,
+    throttler: Throttler,
+    tasks: Tasks,
+}
+
+/// Divides the memory for compaction between the worker threads.
+fn memory_per_thread(config: &BrokerConfig) -> CleanerBuffers {
+    let threads = u64::try_from(config.log_cleaner_threads)
+        .unwrap_or(1)
+        .max(1);
+    let bytes = u64::try_from(config.log_cleaner_dedupe_buffer_size).unwrap_or(0);
+    let io_bytes = u64::try_from(config.log_cleaner_io_buffer_size).unwrap_or(0);
+    CleanerBuffers {
+        map_bytes: bytes / threads,
+        load_factor: config.log_cleaner_io_buffer_load_factor,
+        io_bytes: usize::try_from(io_bytes / threads / 2).unwrap_or(0),
+    }
+}
+
+struct CleaningProgress {
+    started: Instant,
+    last_message_at: Instant,
+    bytes: u64,
+    unthrottled_bytes: u64,
+}
+
+impl CleaningProgress {
+    fn new(now: Instant) -> Self {
+        Self {
+            started: now,
+            last_message_at: now,
+            bytes: 0,
+            unthrottled_bytes: 0,
+        }
+    }
+
+    /// Counts processed bytes, and returns those to pass to the throttler now.
+    fn add_bytes(&mut self, bytes: u64, partition: &Partition) -> u64 {
+        self.bytes += bytes;
+        self.unthrottled_bytes += bytes;
+        if self.unthrottled_bytes < THROTTLE_STEP_BYTES {
+            return 0;
+        }
+        let now = clock::now();
+        if now.duration_since(self.last_message_at) >= PROGRESS_INTERVAL {
+            self.last_message_at = now;
+            let secs = now.duration_since(self.started).as_secs();
+            let mib = self.bytes >> 20;
+            info!(partition = %partition.name, mib, secs, "a log is being compacted");
+        }
+        std::mem::take(&mut self.unthrottled_bytes)
+    }
+}

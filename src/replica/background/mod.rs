@@ -1,0 +1,13 @@
+//! Work on logs that no request waits for.
+//!
+//! - `maintenance`: checkpoints, flushes and the removal of files.
+//! - `rounds`: visits the partitions that need periodic work.
+//! - `retention`: deletes old segments.
+//! - `log_cleaner`: compacts logs.
+//! - `producer_expiry`: removes the state of inactive producers.
+
+mod log_cleaner;
+mod maintenance;
+mod producer_expiry;
+mod retention;
+mod rounds;

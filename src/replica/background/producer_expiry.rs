@@ -1,0 +1,103 @@
+//! Removes the state of producers that have not written for `producer.id.expiration.ms`. Checks are
+//! at least `producer.id.expiration.check.interval.ms` apart (UnifiedLog.producerExpireCheck).
+//!
+//! A timer per partition expires together with its first producer. Partitions without producer
+//! state have no timer.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crate::os::clock;
+use crate::os::tasks::Tasks;
+use crate::replica::changed_partitions::WallClockMs;
+use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::Partition;
+use crate::replica::partition::config::duration_from_ms;
+
+impl Partition {
+    /// Schedules the expiry of producer state, which is cheap if it is already scheduled.
+    pub(in crate::replica) fn schedule_producer_expiry(&self) {
+        let is_scheduled = &self.is_producer_expiry_scheduled;
+        if !is_scheduled.load(Ordering::Relaxed) && !is_scheduled.swap(true, Ordering::AcqRel) {
+            self.background.producers.insert(self.key());
+        }
+    }
+
+    /// Updates the expiry timer after a configuration change or the deletion of the partition.
+    pub(in crate::replica) fn reschedule_producer_expiry(&self) {
+        if self.is_producer_expiry_scheduled.load(Ordering::Acquire) {
+            self.background.producers.insert(self.key());
+        }
+    }
+
+    /// Returns the wall-clock time in milliseconds at which the next producer expires.
+    fn expire_producers(&self, now_ms: WallClockMs) -> Option<WallClockMs> {
+        self.with_log(|log| {
+            let next_ms = log.expire_producers(now_ms);
+            // The flag changes while the log is locked, so that the next append schedules the
+            // expiry again.
+            self.is_producer_expiry_scheduled
+                .store(next_ms.is_some(), Ordering::Release);
+            next_ms
+        })
+    }
+}
+
+impl ReplicaManager {
+    pub(super) fn start_producer_expiry(self: &Arc<Self>, tasks: &Tasks) {
+        let config = self.options.startup_config();
+        let interval = duration_from_ms(config.producer_id_expiration_check_interval_ms.into());
+        let (this, group) = (self.clone(), tasks.clone());
+        tasks.spawn("producer-expiry", async move {
+            let expire = |partition: &Partition| partition.expire_producers(clock::wall_ms());
+            let (changed, delays) = (&this.background.producers, (interval, interval));
+            this.run_rounds(changed, &group, delays, expire).await;
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::config::LogConfig;
+    use crate::log::producers::TransactionVerification;
+    use crate::log::rejection::{ProducerFault, RejectionReason};
+    use crate::log::testkit::{batch, producer_batch};
+    use crate::os::disk::TempDir;
+    use crate::replica::partition::NotAppended;
+    use crate::replica::testkit::leader;
+
+    #[tokio::test]
+    async fn expiry_is_scheduled_only_while_there_are_producers() {
+        let dir = TempDir::new();
+        let config = LogConfig {
+            producer_id_expiration_ms: 1000,
+            timestamp_before_max_ms: i64::MAX,
+            ..LogConfig::default()
+        };
+        let partition = leader(&dir, config);
+        let append =
+            |records| partition.append(records, false, TransactionVerification::NotRequired, true);
+        let is_scheduled = &partition.is_producer_expiry_scheduled;
+        let is_scheduled = || is_scheduled.load(Ordering::Acquire);
+        append(batch(1, 10)).await.unwrap();
+        assert!(!is_scheduled(), "no producer with an id has written");
+        // The record of this producer has the timestamp 1000.
+        append(producer_batch(7, 0, 1, false)).await.unwrap();
+        assert!(is_scheduled());
+        let far = append(producer_batch(7, 500, 1, false)).await;
+        let Err(NotAppended::Rejected(far)) = far else {
+            panic!("{far:?}");
+        };
+        let out_of_order = RejectionReason::Producer(ProducerFault::OutOfOrderSequence);
+        assert_eq!(far.reason.to_string(), out_of_order.to_string());
+        assert_eq!(partition.expire_producers(1999), Some(2000));
+        assert!(is_scheduled());
+        assert_eq!(partition.with_log(|log| log.active_producers()).len(), 1);
+        assert_eq!(partition.expire_producers(2000), None);
+        assert!(!is_scheduled());
+        assert!(partition.with_log(|log| log.active_producers()).is_empty());
+        append(producer_batch(7, 500, 1, false)).await.unwrap();
+        assert!(is_scheduled());
+    }
+}

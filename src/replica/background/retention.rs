@@ -1,0 +1,140 @@
+//! Deletes old segments by age and size, at most every `log.retention.check.interval.ms`
+//! (LogManager.cleanupLogs).
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use tracing::{info, warn};
+
+use crate::log::log::DeletedFiles;
+use crate::log::retention::{DeletionReason, RetentionPlan};
+use crate::os::clock;
+use crate::os::tasks::Tasks;
+use crate::replica::background_work::PendingDeletion;
+use crate::replica::changed_partitions::{PartitionKey, WallClockMs};
+use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::Partition;
+use crate::replica::partition::config::duration_from_ms;
+
+impl Partition {
+    /// Queues the partition for the next retention or compaction round, which is cheap if it is
+    /// queued.
+    pub(crate) fn queue_for_cleanup(&self) {
+        if !self.is_cleanup_queued.load(Ordering::Relaxed)
+            && !self.is_cleanup_queued.swap(true, Ordering::AcqRel)
+        {
+            let changed = match self.reader().config().compact {
+                true => &self.background.cleaning,
+                false => &self.background.retention,
+            };
+            changed.insert(self.key());
+        }
+    }
+
+    /// Queues the partition even if it is queued, because a new `cleanup.policy` has another queue.
+    pub(in crate::replica) fn requeue_for_cleanup(&self) {
+        self.is_cleanup_queued.store(false, Ordering::Release);
+        self.queue_for_cleanup();
+    }
+
+    pub(in crate::replica) fn key(&self) -> PartitionKey {
+        (self.topic_id, self.name.partition)
+    }
+
+    /// Deletes segments by age and size. Returns the wall-clock time in milliseconds at which to
+    /// check the partition again.
+    pub(in crate::replica) fn apply_retention(&self) -> Option<WallClockMs> {
+        // Any change from now on queues the partition for the next round.
+        self.is_cleanup_queued.store(false, Ordering::Release);
+        loop {
+            if self.is_removed() || self.is_offline() {
+                return None;
+            }
+            let now_ms = clock::wall_ms();
+            let verified = match self.reader().verify_segment_ages(now_ms) {
+                // If the segment was deleted or is corrupt, the largest timestamp in its index
+                // counts.
+                Err(fault) if fault.is_not_found() || fault.is_corruption() => Ok(()),
+                verified => verified,
+            };
+            let high_watermark = self.high_watermark();
+            let retained = verified.and_then(|()| {
+                self.with_log(|log| log.delete_old_segments(high_watermark, now_ms))
+            });
+            let retained = match retained {
+                Ok(retained) => retained,
+                Err(fault) => {
+                    self.report_fault(&fault);
+                    return None;
+                }
+            };
+            if retained.plan.is_dated_in_future {
+                warn!(partition = %self.name, "the oldest records have timestamps in the future and are not deleted by age");
+            }
+            if retained.plan.segments_to_delete.is_empty() {
+                return retained.plan.next_check_ms;
+            }
+            self.log_deleted_segments(&retained.plan);
+            self.background.request_checkpoint();
+            self.delete_files_later(retained.deleted_files);
+            self.wake_all();
+            if !retained.has_more {
+                return retained.plan.next_check_ms;
+            }
+        }
+    }
+
+    /// Deletes files after `file.delete.delay.ms`, so that current readers can finish.
+    pub(in crate::replica) fn delete_files_later(&self, files: DeletedFiles) {
+        let delay = duration_from_ms(self.reader().config().file_delete_delay_ms);
+        let files = PendingDeletion::Files(files);
+        self.background
+            .schedule_deletion(clock::now() + delay, files);
+    }
+
+    /// Applies retention, and queues the partition for compaction if its topic is compacted now.
+    fn run_retention(&self) -> Option<WallClockMs> {
+        let next_ms = self.apply_retention();
+        if self.reader().config().compact {
+            self.queue_for_cleanup();
+        }
+        next_ms
+    }
+
+    fn log_deleted_segments(&self, plan: &RetentionPlan) {
+        let log_start = self.reader().log_start_offset();
+        for reason in [
+            DeletionReason::BelowLogStart,
+            DeletionReason::Size,
+            DeletionReason::Age,
+        ] {
+            let why = match reason {
+                DeletionReason::BelowLogStart => "they are below the log start offset",
+                DeletionReason::Size => "the log is larger than retention.bytes",
+                DeletionReason::Age => "they are older than retention.ms",
+            };
+            let deleted = plan
+                .segments_to_delete
+                .iter()
+                .filter(|(_, is)| *is == reason);
+            let segments: Vec<i64> = deleted.map(|(base, _)| *base).collect();
+            if !segments.is_empty() {
+                info!(partition = %self.name, ?segments, log_start, "deleting segments: {why}");
+            }
+        }
+    }
+}
+
+impl ReplicaManager {
+    pub(super) fn start_retention(self: &Arc<Self>, tasks: &Tasks) {
+        let config = self.options.startup_config();
+        let interval = duration_from_ms(config.log_retention_check_interval_ms);
+        let first_delay = duration_from_ms(config.log_initial_task_delay_ms);
+        let (this, group) = (self.clone(), tasks.clone());
+        tasks.spawn("retention", async move {
+            let (changed, delays) = (&this.background.retention, (first_delay, interval));
+            this.run_rounds(changed, &group, delays, Partition::run_retention)
+                .await;
+        });
+    }
+}

@@ -1,0 +1,85 @@
+//! Reports to the controller which log directory each replica is in, like Kafka's
+//! AssignmentsManager (KIP-858). A replica is reported if its log directory differs from the one in
+//! the metadata, which happens after its creation or a move. Failed log directories are reported
+//! after the replicas that were assigned away from them.
+
+use std::sync::Arc;
+
+use crate::base::{DirectoryId, TopicId};
+use crate::metadata::image::brokers::{EMPTY, LOST};
+use crate::replica::changed_partitions::PartitionKey;
+use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::Partition;
+use crate::replica::partition::isr::LeaderAndIsr;
+
+/// The log directories of replicas and the failed log directories to report to the controller.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct DirAssignmentReport {
+    pub(crate) replicas: Vec<(TopicId, i32, DirectoryId)>,
+    /// All log directories that have failed.
+    pub(crate) failed_dirs: Vec<DirectoryId>,
+}
+
+impl ReplicaManager {
+    /// Queues a report of the replica's log directory if the metadata names another one.
+    pub(in crate::replica) fn report_dir_assignment(&self, partition: &Arc<Partition>) {
+        let assigned_dir = partition.assigned_dir();
+        if assigned_dir.is_some_and(|assigned| assigned != partition.dir_to_register()) {
+            self.background.dir_assignments.insert(partition.key());
+        }
+    }
+
+    /// Lets another replica lead a partition whose log cannot be created here (see `withdrawal.rs`).
+    /// Followers stay, since no leader would remain if all disks are full.
+    pub(in crate::replica) fn withdraw_without_log(&self, key: PartitionKey, state: &LeaderAndIsr) {
+        if state.leader == self.node && state.isr.len() > state.required_in_sync() {
+            self.withdrawn_creations.lock().insert(key);
+            self.background.dir_assignments.insert(key);
+        }
+    }
+
+    /// Waits until there is a log directory change to report.
+    pub(crate) async fn wait_for_dir_changes(&self) {
+        self.background.dir_assignments.wake.notified().await;
+    }
+
+    /// Takes the next report for the controller, with a limited number of replicas.
+    pub(crate) fn take_dir_assignment_report(&self, replicas_max: usize) -> DirAssignmentReport {
+        let mut unreported = self.background.dir_assignments.unreported.lock();
+        let keys: Vec<PartitionKey> = unreported.iter().copied().take(replicas_max).collect();
+        for key in &keys {
+            unreported.remove(key);
+        }
+        if !unreported.is_empty() {
+            self.background.dir_assignments.wake.notify_one();
+        }
+        drop(unreported);
+        let assignment = |key: PartitionKey| {
+            if self.lost_logs.lock().contains_key(&key) {
+                return Some((key.0, key.1, EMPTY));
+            }
+            let is_withdrawn = self.withdrawn_creations.lock().remove(&key);
+            let Some(partition) = self.partition(key.0, key.1) else {
+                return is_withdrawn.then_some((key.0, key.1, LOST));
+            };
+            let belongs_in = partition.dir_to_register();
+            let has_changed = partition.assigned_dir() != Some(belongs_in);
+            has_changed.then_some((key.0, key.1, belongs_in))
+        };
+        DirAssignmentReport {
+            replicas: keys.into_iter().filter_map(assignment).collect(),
+            failed_dirs: self.dirs().failed(),
+        }
+    }
+
+    /// Queues replicas again after their report could not be sent.
+    pub(crate) fn requeue_dir_assignments(&self, replicas: &[(TopicId, i32, DirectoryId)]) {
+        let keys = replicas.iter().map(|(topic, index, _)| (*topic, *index));
+        self.background
+            .dir_assignments
+            .unreported
+            .lock()
+            .extend(keys);
+        self.background.dir_assignments.wake.notify_one();
+    }
+}

@@ -1,0 +1,108 @@
+//! Takes failed log directories offline, together with the partitions in them.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use tracing::error;
+
+use crate::base::TopicPartition;
+use crate::log::dirs::FailedDir;
+use crate::log::dirs::log_dir::LogDir;
+use crate::log::fault::Fault;
+use crate::os::clock;
+use crate::os::disk::Disk;
+use crate::replica::background_work::FailedOperation;
+use crate::replica::manager::ReplicaManager;
+
+impl ReplicaManager {
+    /// Whether the node can continue: a log directory works, and that of the metadata log has not
+    /// failed.
+    pub(crate) fn has_required_dirs(&self) -> bool {
+        let dirs = self.dirs.dirs();
+        if dirs.is_empty() {
+            error!("all log directories have failed, shutting down");
+            return false;
+        }
+        let metadata = self.options.startup_config().metadata_dir();
+        let metadata = metadata.map(|path| Disk.absolute(path.as_ref()));
+        let is_metadata = |path: &PathBuf| Some(path) == metadata.as_ref();
+        let was_here = self.dirs.paths().iter().any(is_metadata);
+        if was_here && !dirs.iter().any(|dir| is_metadata(&dir.path().to_owned())) {
+            error!(dir = ?metadata, "the metadata log directory has failed, shutting down");
+            return false;
+        }
+        true
+    }
+
+    /// Takes a log directory offline after a failed operation. If only files of one partition are
+    /// missing, only this partition goes offline.
+    pub(in crate::replica) fn handle_failed_operation(
+        &self,
+        topic_partition: &TopicPartition,
+        failure: &FailedOperation,
+    ) {
+        let around = self.dirs.dir_containing(&failure.path);
+        let dir = around.or_else(|| self.dirs.log(topic_partition).map(|log| log.dir));
+        if let Some(dir) = dir {
+            if failure.is_file_missing && dir.is_accessible() {
+                self.take_log_offline(topic_partition);
+                return;
+            }
+            let fault = Fault::Malformed {
+                path: dir.path().to_owned(),
+                why: "an operation on it did not succeed",
+            };
+            self.take_dir_offline(&dir, fault);
+        }
+    }
+
+    /// Takes a partition offline whose log files were removed by someone else.
+    fn take_log_offline(&self, topic_partition: &TopicPartition) {
+        let mut partitions = self.partitions().into_iter();
+        if let Some(partition) = partitions.find(|partition| partition.name == *topic_partition)
+            && self.dirs.mark_files_missing(topic_partition)
+        {
+            partition.mark_offline();
+            self.abandon_move(&partition);
+            let state = partition.leader_and_isr();
+            partition.withdrawal.lock().files_missing(&state);
+            self.report_dir_assignment(&partition);
+        }
+    }
+
+    /// Takes a log directory offline after a fault, together with its partitions.
+    pub(in crate::replica) fn take_dir_offline(&self, dir: &Arc<LogDir>, fault: Fault) {
+        let failed = self.dirs.take_dir_offline(dir, fault);
+        self.handle_failed_dirs(vec![failed]);
+        // The maintenance loop wakes up and stops the node if it cannot run without this directory.
+        self.background.retry_log_creation_at(clock::now());
+    }
+
+    /// Takes all partitions in failed log directories offline, and ends the moves to and from them.
+    pub(in crate::replica) fn handle_failed_dirs(&self, failed: Vec<FailedDir>) {
+        for failed in &failed {
+            log_failed_dir(failed);
+            for partition in self.partitions() {
+                let is_lost = partition.dir().path() == failed.path;
+                if is_lost {
+                    partition.mark_offline();
+                }
+                let moves_there = partition
+                    .future_log()
+                    .is_some_and(|(_, to)| to.path() == failed.path);
+                if is_lost || moves_there {
+                    self.abandon_move(&partition);
+                    self.report_dir_assignment(&partition);
+                }
+            }
+        }
+        if !failed.is_empty() {
+            self.background.dir_assignments.wake.notify_one();
+        }
+    }
+}
+
+pub(in crate::replica) fn log_failed_dir(failed: &FailedDir) {
+    let FailedDir { path, fault } = failed;
+    error!(dir = %path.display(), %fault, "the log directory goes offline");
+}

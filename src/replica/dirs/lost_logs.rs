@@ -1,0 +1,185 @@
+//! Keeps a replica that has lost its log from leading with an empty one, which would make all other
+//! replicas truncate theirs. A log is lost if its disk was replaced or its files were removed.
+//!
+//! ```text
+//!        found at the start             in the metadata       another replica leads, an unclean
+//! log ──────────────────────> lost ─────────────────────> EMPTY ──────────────────────────────> log
+//!                                                              election, or the log is put back
+//! ```
+//!
+//! The broker stays fenced until the metadata names [`EMPTY`] as the directory of such a replica.
+//! Until then its checkpoints keep the offsets of the log, so that a crash does not hide the loss.
+//!
+//! Controllers of Apache Kafka and of earlier releases leave such a replica among the eligible leader
+//! replicas (ELR). It then copies the log as an *eligible copy*, which stays [`EMPTY`] in the metadata
+//! until it has left the ELR.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use tracing::{error, warn};
+
+use crate::base::{DirectoryId, TopicPartition};
+use crate::metadata::image::MetadataImage;
+use crate::metadata::image::brokers::{EMPTY, LOST};
+use crate::metadata::image::topics;
+use crate::metadata::names;
+use crate::metadata::version::MetadataVersion;
+use crate::replica::changed_partitions::PartitionKey;
+use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::Partition;
+
+impl ReplicaManager {
+    /// Waits until the controller can no longer elect a replica in place of its lost log, and knows
+    /// the logs that are back. Kafka's controllers elect when they unfence a broker, but not when it
+    /// reports a directory afterwards.
+    pub(crate) async fn wait_until_lost_logs_are_reported(&self) {
+        let mut images = self.effective_image.subscribe();
+        let is_back =
+            |it: &Arc<Partition>| it.assigned_dir() == Some(EMPTY) && it.dir_to_register() != EMPTY;
+        let is_reported = || {
+            let has_lost_logs = !self.lost_logs.lock().is_empty();
+            !has_lost_logs && !self.partitions().iter().any(is_back)
+        };
+        // The wait cannot fail: the manager owns the sender.
+        while !is_reported() && images.changed().await.is_ok() {}
+    }
+
+    /// Deletes unflushed logs whose segments were removed, so that they count as missing. Once they
+    /// are open, they look like logs after a power loss.
+    pub(super) fn delete_logs_without_segments(&self, image: &MetadataImage) {
+        if image.features.metadata_version() < MetadataVersion::DIRECTORIES {
+            return;
+        }
+        let (dirs, partitions) = (self.dirs.dirs(), image.partitions_on_broker(self.node));
+        for (topic, index, _) in partitions.filter(|(_, _, it)| it.replicas.len() > 1) {
+            let name = TopicPartition::new(topic.name.clone(), index);
+            for dir in &dirs {
+                if let Err(fault) = dir.delete_if_segments_are_removed(&name, topic.id) {
+                    self.background.report_fault(&name, &fault);
+                }
+            }
+        }
+    }
+
+    /// Finds the lost logs at the start, and queues their report. The checkpoints of `strays` belong
+    /// to earlier topics with the same name.
+    pub(super) fn find_lost_logs(&self, image: &MetadataImage, strays: &HashSet<TopicPartition>) {
+        if image.features.metadata_version() < MetadataVersion::DIRECTORIES {
+            return;
+        }
+        for (topic, index, registration) in image.partitions_on_broker(self.node) {
+            let name = TopicPartition::new(topic.name.clone(), index);
+            let is_only_replica = registration.replicas.len() == 1;
+            if !is_only_replica {
+                self.delete_emptied_log(&name);
+            }
+            if self.dirs.log(&name).is_some() || self.dirs.has_damaged(&name) {
+                continue;
+            }
+            let directory = registration.directory(self.node);
+            if directory == Some(EMPTY) && is_only_replica {
+                warn!(partition = %name, "the log of the only replica is still missing after a restart, the partition continues without its records");
+            }
+            let is_disk_gone = directory.is_some_and(|id| self.is_replaced_dir(id));
+            let is_removed = !strays.contains(&name) && self.had_records(&name);
+            if directory == Some(EMPTY) || !(is_disk_gone || is_removed) {
+                continue;
+            }
+            if self.can_copy_from_leader(registration) {
+                // The controller may remember the replica as complete. It sees a new disk by itself.
+                if is_removed {
+                    warn!(partition = %name, "the log of a replica is missing, it is copied from the leader");
+                    self.report_lost_log((topic.id, index), name);
+                }
+            } else if is_only_replica && directory.is_some_and(|id| self.is_usable_dir(id)) {
+                warn!(partition = %name, "the log of the only replica is missing, the partition continues without its records");
+            } else {
+                error!(
+                    partition = %name,
+                    "the log of a replica is missing, so it cannot lead: if no other replica is \
+                     elected, put the log back and restart the node, or accept the loss of records \
+                     with `kafka-leader-election --election-type unclean`"
+                );
+                self.report_lost_log((topic.id, index), name);
+            }
+        }
+    }
+
+    fn report_lost_log(&self, key: PartitionKey, name: TopicPartition) {
+        self.dirs.keep_offsets_of_lost_log(&name);
+        self.lost_logs.lock().insert(key, name);
+        self.background.dir_assignments.insert(key);
+    }
+
+    /// Forgets the lost logs that `image` records as such, or no longer assigns to this node.
+    /// Returns whether there were any. Their offsets must then leave the checkpoints before a new
+    /// log is created.
+    pub(in crate::replica) fn forget_reported_logs(&self, image: &MetadataImage) -> bool {
+        let mut lost = self.lost_logs.lock();
+        let reported = lost.extract_if(|(topic, index), _| {
+            let registration = image.partition_by_id(*topic, *index);
+            let directory = registration.and_then(|it| it.directory(self.node));
+            directory.is_none_or(|id| id == EMPTY)
+        });
+        let reported: Vec<_> = reported.collect();
+        for (_, name) in &reported {
+            self.dirs.forget_offsets_of_lost_log(name);
+        }
+        !reported.is_empty()
+    }
+
+    /// Whether another replica leads, and this one cannot be elected before it has caught up.
+    pub(in crate::replica) fn can_copy_from_leader(
+        &self,
+        registration: &topics::Partition,
+    ) -> bool {
+        self.has_other_leader(registration) && !registration.elr.contains(&self.node)
+    }
+
+    /// Whether another replica leads, and this one is out of sync.
+    pub(in crate::replica) fn has_other_leader(&self, registration: &topics::Partition) -> bool {
+        registration.has_leader() && !registration.isr.contains(&self.node)
+    }
+
+    /// The broker epoch that a clean shutdown records. The next process would take an eligible copy
+    /// for a log that was put back, so the controller must take it out of the ELR as after a crash.
+    pub(in crate::replica) fn epoch_of_clean_shutdown(&self, broker_epoch: i64) -> i64 {
+        match self.partitions().iter().any(|it| it.is_eligible_copy()) {
+            true => -1,
+            false => broker_epoch,
+        }
+    }
+
+    fn had_records(&self, name: &TopicPartition) -> bool {
+        self.dirs.dirs().iter().any(|dir| {
+            // Partitions of internal topics have no directory before their first record.
+            dir.has_checkpointed_records(name)
+                || (dir.has_lost_checkpoints() && !names::is_internal_topic(&name.topic))
+        })
+    }
+
+    /// Whether a directory in the metadata is none of this node's, not even an offline one.
+    fn is_replaced_dir(&self, id: DirectoryId) -> bool {
+        !self.is_usable_dir(id) && !self.dirs.has_offline()
+    }
+
+    fn is_usable_dir(&self, id: DirectoryId) -> bool {
+        (id.is_reserved() && id != LOST) || self.dirs.dir(id).is_some()
+    }
+
+    /// Deletes a log whose flushed segments were removed, so that it counts as missing.
+    fn delete_emptied_log(&self, name: &TopicPartition) {
+        if !self.dirs.has_lost_all_segments(name) {
+            return;
+        }
+        match self.dirs.delete(name) {
+            Ok(deleted) => deleted.into_iter().for_each(|it| self.delete_dir_later(it)),
+            Err(fault) => self.background.report_fault(name, &fault),
+        }
+    }
+}
+
+#[cfg(test)]
+#[path = "lost_logs_test.rs"]
+mod tests;

@@ -1,0 +1,18 @@
+//! The replicas in their log directories.
+//!
+//! - `startup`: loads the existing logs.
+//! - `recovery_progress`: logs the progress of a recovery.
+//! - `assignments`: reports the log directory of each replica to the controller.
+//! - `moves`: moves replicas between log directories.
+//! - `failures`: takes failed log directories offline.
+//! - `lost_logs`: keeps replicas that have lost their log from leading.
+
+pub(crate) mod assignments;
+pub(super) mod failures;
+mod lost_logs;
+mod moves;
+mod recovery_progress;
+mod startup;
+
+#[cfg(test)]
+pub(super) mod moves_test;

@@ -1,0 +1,666 @@
+//! Moves of replicas between log directories: with concurrent appends, cancelled, redirected, and
+//! with a crash before each disk operation.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crate::base::{
+    DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, TopicId, TopicPartition, Uuid,
+};
+use crate::config::BrokerConfig;
+use crate::config::options::Options;
+use crate::log::fault::Fault;
+use crate::log::log::AppendContext;
+use crate::log::read::ReadRange;
+use crate::log::testkit::{
+    batch, client_append, coordinator_append, found_slice, marker_batch, new_log, open_log_dirs,
+    producer_batch, read_batches, segment_bytes, single, write_file,
+};
+use crate::metadata::changes::Changes;
+use crate::metadata::image::MetadataImage;
+use crate::metadata::record::{PartitionRecord, Record, TopicRecord};
+use crate::os::clock;
+use crate::os::disk::{Disk, TempDir};
+use crate::os::random::TestRng;
+use crate::os::sim_disk::{self, Failure, OperationLog};
+use crate::os::tasks::Tasks;
+use crate::protocol::records::build::BatchBuilder;
+use crate::protocol::records::compress::Codec;
+use crate::protocol::records::legacy::samples::{message, wrapper};
+use crate::replica::fault::{DirMoveFault, PartitionFault};
+use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::Partition;
+use crate::replica::throttler::Throttler;
+
+pub(in crate::replica) const ME: NodeId = NodeId(1);
+pub(in crate::replica) const TOPIC: TopicId = TopicId(Uuid::ONE);
+
+pub(in crate::replica) fn topic_partition() -> TopicPartition {
+    TopicPartition::new("t", 0)
+}
+
+/// A node with the log directories `a` and `b` and one partition, initially in `a`.
+pub(in crate::replica) struct TestNode {
+    pub(in crate::replica) manager: ReplicaManager,
+    tasks: Tasks,
+    throttler: Throttler,
+    epoch: i32,
+}
+
+fn paths(root: &Path) -> [PathBuf; 2] {
+    [root.join("a"), root.join("b")]
+}
+
+fn partition_record(partition_id: i32, registered: DirectoryId, epoch: i32) -> Record {
+    let partition = PartitionRecord {
+        partition_id,
+        topic_id: TOPIC,
+        replicas: vec![ME],
+        isr: vec![ME],
+        leader: ME,
+        leader_epoch: LeaderEpoch(epoch),
+        partition_epoch: PartitionEpoch(epoch),
+        directories: vec![registered],
+        ..Default::default()
+    };
+    partition.into()
+}
+
+fn image(registered: DirectoryId, epoch: i32) -> Arc<MetadataImage> {
+    let mut image = MetadataImage::default();
+    let topic = TopicRecord {
+        name: "t".into(),
+        topic_id: TOPIC,
+    };
+    image.replay(&topic.into()).unwrap();
+    let partition = partition_record(0, registered, epoch);
+    image.replay(&partition).unwrap();
+    Arc::new(image)
+}
+
+impl TestNode {
+    /// Starts a node. The metadata assigns the partition to the directory `registered`.
+    fn start(root: &Path, registered: Option<DirectoryId>, epoch: i32) -> Self {
+        Self::start_on(&paths(root), registered, epoch)
+    }
+
+    pub(in crate::replica) fn start_on(
+        paths: &[PathBuf],
+        registered: Option<DirectoryId>,
+        epoch: i32,
+    ) -> Self {
+        let dirs = open_log_dirs(paths);
+        let list: Vec<_> = paths.iter().map(|path| path.to_str().unwrap()).collect();
+        let properties = [
+            ("log.dirs", list.join(",")),
+            ("log.segment.bytes", "1048576".into()),
+            ("log.index.size.max.bytes", "4096".into()),
+        ];
+        let properties = properties.map(|(name, value)| (name.to_owned(), value));
+        let (config, _) = BrokerConfig::from_properties(&properties).unwrap();
+        let registered = registered.unwrap_or_else(|| dirs.dirs()[0].id());
+        let manager = ReplicaManager::new(ME, Arc::new(Options::new(config)), dirs);
+        manager.load_logs(&image(registered, epoch));
+        Self {
+            manager,
+            tasks: Tasks::new(),
+            throttler: Throttler::new(),
+            epoch,
+        }
+    }
+
+    pub(in crate::replica) fn partition(&self) -> Arc<Partition> {
+        self.manager.partition(TOPIC, 0).expect("it is here")
+    }
+
+    fn id(&self, at: usize) -> DirectoryId {
+        self.manager.dirs().dirs()[at].id()
+    }
+
+    pub(in crate::replica) fn path(&self, at: usize) -> String {
+        self.manager.dirs().paths()[at].display().to_string()
+    }
+
+    pub(in crate::replica) fn request_move(&self, path: &str) -> Result<(), DirMoveFault> {
+        let request = (topic_partition(), path.to_owned());
+        self.manager.alter_replica_log_dirs(&[request])[0]
+    }
+
+    pub(in crate::replica) fn continue_move(&self) {
+        let key = (TOPIC, 0);
+        self.manager
+            .continue_move(key, &self.tasks, &self.throttler);
+    }
+
+    /// Continues a move to its end, including the update of the metadata.
+    pub(in crate::replica) fn complete_move(&self) {
+        self.continue_move();
+        self.apply_reported_dir();
+        self.continue_move();
+    }
+
+    /// Applies the reported log directory to the metadata.
+    fn apply_reported_dir(&self) -> Option<DirectoryId> {
+        let report = self.manager.take_dir_assignment_report(10);
+        let (_, _, id) = *report.replicas.first()?;
+        self.apply_partition_change(&image(id, self.epoch), 0);
+        Some(id)
+    }
+
+    fn apply_partition_change(&self, image: &Arc<MetadataImage>, index: i32) {
+        let mut changes = Changes::default();
+        changes.partitions.entry(TOPIC).or_default().insert(index);
+        self.manager.apply_metadata_changes(image, &changes);
+    }
+
+    pub(in crate::replica) fn append(&self, records: usize) {
+        let (batch, context) = (batch(records, 100), client_append(self.epoch));
+        let appended = self.partition().with_log(|log| log.append(&batch, context));
+        appended.unwrap();
+    }
+
+    pub(in crate::replica) fn end(&self) -> i64 {
+        self.partition().reader().log_end_offset()
+    }
+
+    /// The directory that contains the partition: `a` or `b`.
+    pub(in crate::replica) fn dir_name(&self) -> String {
+        let dir = self.partition().dir();
+        let name = dir.path().file_name().unwrap();
+        name.to_string_lossy().into_owned()
+    }
+
+    /// The directories of the partition in both log directories.
+    fn partition_dirs(&self) -> Vec<String> {
+        let paths = self.manager.dirs().paths().iter();
+        paths.flat_map(|path| partition_dirs_in(path)).collect()
+    }
+}
+
+/// The directories of partition `t-0` in a log directory, such as `a/t-0` or `b/t-0 future`.
+fn partition_dirs_in(log_dir: &Path) -> Vec<String> {
+    let dir = log_dir.file_name().unwrap().display();
+    let names = Disk
+        .list(log_dir)
+        .unwrap()
+        .into_iter()
+        .map(|entry| entry.name);
+    let names = names.filter(|name| name.starts_with("t-0"));
+    let describe = |name: String| match name.split_once('.') {
+        Some((partition, id)) => format!("{dir}/{partition} {}", id.rsplit_once('-').unwrap().1),
+        None => format!("{dir}/{name}"),
+    };
+    names.map(describe).collect()
+}
+
+/// The bytes of all batches of a partition by offset.
+pub(in crate::replica) fn batches(partition: &Partition) -> BTreeMap<i64, Vec<u8>> {
+    read_batches(partition.reader())
+}
+
+#[test]
+fn a_replica_moves_while_it_is_written_to() {
+    let dir = TempDir::new();
+    let node = TestNode::start(dir.path(), None, 0);
+    for _ in 0..50 {
+        node.append(3);
+    }
+    let partition = node.partition();
+    let raised = partition.with_log(|log| log.advance_log_start_offset(40));
+    assert!(raised.unwrap());
+    let reader = partition.reader().clone();
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
+    assert_eq!(node.partition_dirs(), ["a/t-0", "b/t-0 future"]);
+    let (copy, to) = partition.future_log().unwrap();
+    assert_eq!((copy.log_end_offset(), to.id()), (0, node.id(1)));
+    node.continue_move();
+    assert_eq!((copy.log_start_offset(), copy.log_end_offset()), (40, 150));
+    // The metadata must name the new directory first.
+    assert_eq!(node.dir_name(), "a");
+    node.append(7);
+    assert_eq!(node.apply_reported_dir(), Some(node.id(1)));
+    node.append(1);
+    node.continue_move();
+    assert_eq!(node.dir_name(), "b");
+    assert_eq!(node.partition_dirs(), ["a/t-0 delete", "b/t-0"]);
+    assert!(!partition.is_moving() && partition.future_log().is_none());
+    node.append(2);
+    assert_eq!(reader.log_start_offset(), 40);
+    assert_eq!(reader.log_end_offset(), 160);
+    let all = batches(&partition);
+    assert_eq!(all.len(), 50 - 13 + 3);
+    let reported = node.apply_reported_dir();
+    assert_eq!(reported, None, "the metadata is up to date");
+    let id = to.id();
+    drop((node, partition, to));
+
+    let node = TestNode::start(dir.path(), Some(id), 1);
+    assert_eq!((node.dir_name().as_str(), node.end()), ("b", 160));
+    assert_eq!(node.partition().reader().log_start_offset(), 40);
+    assert_eq!(batches(&node.partition()), all);
+}
+
+#[test]
+fn batches_in_old_formats_are_moved_unchanged() {
+    let dir = TempDir::new();
+    let node = TestNode::start(dir.path(), None, 0);
+    let message =
+        |offset, magic| message((offset, magic, 0), 1000 + offset, Some(b"k"), Some(b"v"));
+    let relative = [message(0, 1), message(1, 1), message(2, 1)].concat();
+    let absolute = [message(5, 0), message(9, 0)].concat();
+    let old = [
+        message(0, 0),
+        message(1, 1),
+        wrapper((4, 1), Codec::Gzip, &relative),
+        wrapper((9, 0), Codec::Lz4, &absolute),
+    ];
+    let partition = node.partition();
+    partition.with_log(|log| {
+        let done = log.append_as_follower(&old.concat().into(), 0);
+        assert_eq!(done.unwrap().unwrap().last_offset, 9);
+    });
+    node.append(3);
+    let (bytes, end) = (segment_bytes(&dir.path().join("a/t-0")), node.end());
+    assert_eq!(end, 13);
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
+    node.complete_move();
+    assert_eq!((node.dir_name().as_str(), node.end()), ("b", 13));
+    assert_eq!(segment_bytes(&dir.path().join("b/t-0")), bytes);
+    let by_time = |time| partition.reader().offset_by_time(time, 13).unwrap();
+    assert_eq!(by_time(1002).map(|found| found.offset), Some(4));
+    node.append(1);
+    let id = node.id(1);
+    drop((node, partition));
+    let node = TestNode::start(dir.path(), Some(id), 1);
+    assert_eq!((node.dir_name().as_str(), node.end()), ("b", 14));
+}
+
+#[test]
+fn a_move_can_be_cancelled_or_redirected() {
+    let dir = TempDir::new();
+    let node = TestNode::start(dir.path(), None, 0);
+    node.append(3);
+    assert_eq!(node.request_move("/nowhere"), Err(DirMoveFault::UnknownDir));
+    assert_eq!(node.request_move(&node.path(0)), Ok(()));
+    assert!(node.partition().future_log().is_none());
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
+    node.continue_move();
+    assert_eq!(node.apply_reported_dir(), Some(node.id(1)));
+    assert_eq!(node.request_move(&node.path(0)), Ok(()));
+    assert!(node.partition().future_log().is_none());
+    assert_eq!(node.partition_dirs(), ["a/t-0", "b/t-0 delete"]);
+    node.continue_move();
+    assert_eq!(node.dir_name(), "a");
+    // The controller gets the previous directory again.
+    assert_eq!(node.apply_reported_dir(), Some(node.id(0)));
+}
+
+#[test]
+fn a_new_partition_is_created_in_the_requested_directory() {
+    let dir = TempDir::new();
+    let node = TestNode::start(dir.path(), None, 0);
+    let moves = [(TopicPartition::new("t", 1), node.path(1))];
+    let codes = node.manager.alter_replica_log_dirs(&moves);
+    assert_eq!(codes, [Err(DirMoveFault::UnknownPartition)]);
+    let mut image = MetadataImage::clone(&image(node.id(0), 0));
+    let partition = partition_record(1, DirectoryId::UNASSIGNED, 0);
+    image.replay(&partition).unwrap();
+    node.apply_partition_change(&Arc::new(image), 1);
+    let partition = node.manager.partition(TOPIC, 1).unwrap();
+    assert_eq!(partition.dir().id(), node.id(1));
+    let report = node.manager.take_dir_assignment_report(10);
+    assert_eq!(report.replicas, [(TOPIC, 1, node.id(1))]);
+    let long = TopicPartition::new("x".repeat(249), 0);
+    let codes = node.manager.alter_replica_log_dirs(&[(long, node.path(1))]);
+    assert_eq!(codes, [Err(DirMoveFault::NameTooLong)]);
+}
+
+#[test]
+fn a_new_partition_is_created_in_the_directory_with_the_fewest_partitions() {
+    let dir = TempDir::new();
+    let node = TestNode::start(dir.path(), None, 0);
+    let dirs = node.manager.dirs();
+    let make = |index| {
+        let partition = TopicPartition::new("u", index);
+        let log = dirs.create(new_log(&partition, None), None);
+        log.unwrap().dir.path().file_name().unwrap().to_owned()
+    };
+    let places: Vec<_> = (0..5).map(make).collect();
+    assert_eq!(places, ["b", "a", "b", "a", "b"]);
+}
+
+#[test]
+fn a_move_resumes_after_a_restart() {
+    let dir = TempDir::new();
+    let node = TestNode::start(dir.path(), None, 0);
+    node.append(3);
+    let (a, b) = (node.id(0), node.id(1));
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
+    node.continue_move();
+    node.append(2);
+    node.manager.close_logs(7);
+    drop(node);
+    let node = TestNode::start(dir.path(), Some(a), 1);
+    assert_eq!(node.partition_dirs(), ["a/t-0", "b/t-0 future"]);
+    assert_eq!(node.partition().future_log().unwrap().0.log_end_offset(), 3);
+    node.continue_move();
+    // The metadata names the new directory, and the node stops before the log is there.
+    assert_eq!(node.apply_reported_dir(), Some(b));
+    drop(node);
+    let node = TestNode::start(dir.path(), Some(b), 2);
+    assert_eq!(node.dir_name(), "a");
+    node.continue_move();
+    assert_eq!((node.dir_name().as_str(), node.end()), ("b", 5));
+    assert_eq!(node.partition_dirs(), ["a/t-0 delete", "b/t-0"]);
+}
+
+#[test]
+fn only_partitions_in_a_failed_directory_go_offline() {
+    let dir = TempDir::new();
+    let node = TestNode::start(dir.path(), None, 0);
+    node.append(3);
+    let (a, b) = (node.id(0), node.id(1));
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
+    node.continue_move();
+    assert_eq!(node.apply_reported_dir(), Some(b));
+    let to = node.manager.dirs().dirs()[1].clone();
+    let path = to.path().to_owned();
+    node.manager
+        .take_dir_offline(&to, Fault::Malformed { path, why: "test" });
+    assert!(!node.partition().is_offline() && !node.partition().is_moving());
+    let report = node.manager.take_dir_assignment_report(10);
+    let replicas = report.replicas;
+    assert_eq!(
+        replicas,
+        [(TOPIC, 0, a)],
+        "the replica stays in its directory"
+    );
+    assert_eq!(report.failed_dirs, [b]);
+    let refused = node.request_move(&node.path(1));
+    assert_eq!(refused, Err(DirMoveFault::Offline));
+    node.append(1);
+    drop(node);
+
+    // The content of a directory that is missing at startup is unknown.
+    let path = dir.path().join("a");
+    Disk.rename(&path, &dir.path().join("c")).unwrap();
+    write_file(&path, b"no directory");
+    let node = TestNode::start(dir.path(), Some(a), 1);
+    let found = node.manager.hosted_partition(TOPIC, 0);
+    assert!(matches!(found, Err(PartitionFault::Offline)));
+    let refused = node.request_move(&node.path(1));
+    assert_eq!(refused, Err(DirMoveFault::Offline));
+    // The future log is kept, because the original log may come back.
+    assert_eq!(partition_dirs_in(&paths(dir.path())[1]), ["b/t-0 future"]);
+}
+
+#[test]
+fn producer_state_and_transactions_are_moved() {
+    let dir = TempDir::new();
+    let node = TestNode::start(dir.path(), None, 0);
+    // Producer state expires after a day, so these records need current timestamps.
+    let idempotent = |sequence| {
+        let builder = BatchBuilder::new(0).producer(9, 0, sequence);
+        single(builder, clock::wall_ms(), None, Some(b"v"))
+    };
+    let transactional = |producer| producer_batch(producer, 0, 1, true);
+    let partition = node.partition();
+    let append = |bytes: &bytes::Bytes, context| {
+        partition.with_log(|log| log.append(bytes, context).unwrap())
+    };
+    let now = AppendContext {
+        now_ms: clock::wall_ms(),
+        ..client_append(0)
+    };
+    append(&idempotent(0), now);
+    append(&idempotent(1), now);
+    append(&transactional(7), coordinator_append(0));
+    append(&marker_batch(7, false), coordinator_append(0));
+    append(&transactional(8), coordinator_append(0));
+    // The producer's records are deleted, but its state remains.
+    let raised = partition.with_log(|log| log.advance_log_start_offset(2));
+    assert!(raised.unwrap());
+    let known = |partition: &Partition| {
+        let mut known = partition.with_log(|log| log.active_producers());
+        known.retain(|one| one.producer_id != 7);
+        known
+    };
+    let before = known(&partition);
+    assert_eq!(before.len(), 2);
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
+    node.complete_move();
+    assert_eq!(node.dir_name(), "b");
+    assert!(append(&idempotent(1), now).is_duplicate);
+    assert_eq!(partition.offsets().last_stable_offset, 4);
+    let b = node.id(1);
+    node.manager.close_logs(7);
+    drop((node, partition));
+    for crash in [false, true] {
+        if crash {
+            let _ = Disk.remove_file(&dir.path().join("b/.kafka_cleanshutdown"));
+        }
+        let node = TestNode::start(dir.path(), Some(b), 0);
+        let partition = node.partition();
+        // After a crash, Apache Kafka rebuilds this state from the records and would find only one
+        // producer.
+        assert_eq!(known(&partition), before, "{crash}");
+        let reader = partition.reader();
+        let slice = found_slice(reader.locate(&ReadRange::new(2..5, 1000)).unwrap());
+        let aborted = reader.aborted_transactions(2, &slice).unwrap();
+        assert_eq!((aborted.len(), aborted[0].producer_id), (1, 7));
+    }
+}
+
+/// The state that a restart after a crash must restore.
+#[derive(Clone, Debug)]
+struct ExpectedState {
+    durable: i64,
+    log_start: i64,
+    registered: DirectoryId,
+}
+
+/// A move with a checkpoint of the expected state after each step.
+struct MoveScenario {
+    node: TestNode,
+    registered: DirectoryId,
+    history: MoveHistory,
+}
+
+#[derive(Default)]
+struct MoveHistory {
+    states: Vec<ExpectedState>,
+    /// All batches that were ever appended.
+    batches: BTreeMap<i64, Vec<u8>>,
+}
+
+impl MoveScenario {
+    fn record_expected_state(&mut self) {
+        let partition = self.node.partition();
+        let (durable, log_start) =
+            partition.with_log(|log| (log.recovery_point(), log.log_start_offset()));
+        self.history.batches.extend(batches(&partition));
+        sim_disk::record_mark(self.history.states.len());
+        self.history.states.push(ExpectedState {
+            durable,
+            log_start,
+            registered: self.registered,
+        });
+    }
+
+    fn append(&mut self, count: usize) {
+        for _ in 0..count {
+            self.node.append(2);
+        }
+        self.record_expected_state();
+    }
+
+    fn flush(&mut self) {
+        // The flush fails if the log directory has failed.
+        let _ = self.node.partition().flush_now();
+        self.record_expected_state();
+    }
+
+    fn continue_move(&mut self) {
+        self.node.continue_move();
+        self.record_expected_state();
+    }
+
+    fn register(&mut self) {
+        if let Some(id) = self.node.apply_reported_dir() {
+            self.registered = id;
+        }
+        self.record_expected_state();
+    }
+
+    /// Runs a complete move, optionally with a disk failure.
+    fn run(root: &Path, failure: Option<(usize, Failure)>) -> Self {
+        sim_disk::start_recording();
+        let node = TestNode::start(root, None, 0);
+        let registered = node.id(0);
+        let mut scenario = Self {
+            node,
+            registered,
+            history: MoveHistory::default(),
+        };
+        scenario.append(4);
+        let partition = scenario.node.partition();
+        let raised = partition.with_log(|log| log.advance_log_start_offset(3));
+        assert!(raised.unwrap());
+        scenario.flush();
+        let _ = scenario.node.manager.dirs().checkpoint();
+        scenario.record_expected_state();
+        if let Some((after, failure)) = failure {
+            sim_disk::fail_after(after, failure);
+        }
+        let to = scenario.node.path(1);
+        let moved = scenario.node.request_move(&to);
+        assert!(moved.is_ok() || failure.is_some(), "{moved:?}");
+        scenario.record_expected_state();
+        if failure.is_none() {
+            scenario.append(2);
+        }
+        scenario.continue_move();
+        if failure.is_none() {
+            scenario.append(2);
+            scenario.flush();
+        }
+        scenario.register();
+        scenario.continue_move();
+        scenario.register();
+        if failure.is_none() {
+            scenario.append(2);
+            scenario.flush();
+            let _ = scenario.node.manager.dirs().checkpoint();
+            scenario.record_expected_state();
+        }
+        scenario
+    }
+}
+
+/// Restores the files after a crash before operation `at`, and checks them. After a failed check,
+/// the last operations are printed.
+fn check_crash(journal: &OperationLog, at: usize, root: &Path, history: &MoveHistory) {
+    let mut rng = TestRng(at as u64);
+    let crashed = journal.crash_before(at, &mut |bound| rng.next_below(bound));
+    let left = TempDir::new();
+    crashed.restore(root, left.path()).unwrap();
+    let check = || check_after_crash(left.path(), crashed.mark, history);
+    if let Err(panic) = std::panic::catch_unwind(check) {
+        println!(
+            "crash before {at}:\n{}",
+            journal.describe_operations(at, 30)
+        );
+        std::panic::resume_unwind(panic);
+    }
+}
+
+/// After a crash there must be exactly one log with all durable records, and the move can be
+/// completed.
+fn check_after_crash(root: &Path, mark: Option<usize>, history: &MoveHistory) {
+    let Some(at) = mark else {
+        return;
+    };
+    let before = &history.states[at];
+    let after = history.states.get(at + 1).unwrap_or(before);
+    let mut registered = vec![before.registered, after.registered];
+    registered.dedup();
+    for registered in registered {
+        let copy = TempDir::new();
+        // The recording is discarded. It avoids real disk syncs.
+        sim_disk::start_recording();
+        copy_tree(root, copy.path());
+        let node = TestNode::start(copy.path(), Some(registered), 1);
+        let partition = node.partition();
+        assert!(!partition.is_offline());
+        let (start, end) = (partition.reader().log_start_offset(), node.end());
+        assert!(end >= before.durable, "{} of {before:?}", end);
+        assert!(start <= after.log_start.max(before.log_start));
+        let found = batches(&partition);
+        for (offset, bytes) in &found {
+            assert_eq!(history.batches.get(offset), Some(bytes), "at {offset}");
+        }
+        let durable = history.batches.range(start..before.durable);
+        for (offset, _) in durable.skip(1) {
+            assert!(found.contains_key(offset), "{offset} of {before:?}");
+        }
+        let live = |name: &&String| !name.contains(' ');
+        assert_eq!(node.partition_dirs().iter().filter(live).count(), 1);
+        // The move is resumed or requested again.
+        let path = node.path(1);
+        assert_eq!(node.request_move(&path), Ok(()));
+        for _ in 0..3 {
+            node.continue_move();
+            node.apply_reported_dir();
+        }
+        assert_eq!(node.dir_name(), "b");
+        assert_eq!(batches(&node.partition()), found);
+        assert_eq!(node.partition_dirs().iter().filter(live).count(), 1);
+        sim_disk::stop_recording();
+    }
+}
+
+fn copy_tree(from: &Path, to: &Path) {
+    for entry in Disk.list(from).unwrap() {
+        let (from, to) = (from.join(&entry.name), to.join(&entry.name));
+        if entry.is_dir {
+            Disk.create_dir_all(&to).unwrap();
+            copy_tree(&from, &to);
+        } else {
+            write_file(&to, &Disk.read(&from).unwrap());
+        }
+    }
+}
+
+#[test]
+fn a_crash_during_a_move_leaves_one_complete_log() {
+    let dir = TempDir::new();
+    let root = dir.path().join("node");
+    Disk.create_dir_all(&root).unwrap();
+    let MoveScenario { node, history, .. } = MoveScenario::run(&root, None);
+    assert_eq!(node.dir_name(), "b");
+    drop(node);
+    let journal = sim_disk::stop_recording();
+    for at in 1..=journal.len() {
+        check_crash(&journal, at, &root, &history);
+    }
+}
+
+#[test]
+fn a_disk_failure_during_a_move_loses_no_records() {
+    let dir = TempDir::new();
+    for failure in [Failure::Broken, Failure::Full] {
+        for after in (0..60).step_by(2) {
+            let root = dir.path().join(format!("{failure:?}-{after}"));
+            Disk.create_dir_all(&root).unwrap();
+            let MoveScenario { node, history, .. } =
+                MoveScenario::run(&root, Some((after, failure)));
+            let left = batches(&node.partition());
+            assert_eq!(left.len(), 4 - 1, "{failure:?} after {after}");
+            let journal = sim_disk::stop_recording();
+            drop(node);
+            check_crash(&journal, journal.len(), &root, &history);
+        }
+    }
+}

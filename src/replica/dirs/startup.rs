@@ -1,0 +1,219 @@
+//! Loads the existing logs at startup: recovers them, decides which log is used if a partition has
+//! two, and resumes moves between log directories.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use tracing::{error, info, warn};
+
+use super::recovery_progress::RecoveryProgressLog;
+use crate::base::{TopicId, TopicPartition};
+use crate::log::dirs::log_dir::{LogDir, PartitionDir};
+use crate::log::dirs::{LoadOptions, LogHandle};
+use crate::log::fault::Fault;
+use crate::log::recovery::RecoveryProgress;
+use crate::metadata::image::MetadataImage;
+use crate::metadata::image::topics::{self, Topic};
+use crate::os::clock;
+use crate::replica::manager::ReplicaManager;
+use crate::replica::metadata_updates::assigned_dir;
+use crate::replica::partition::config;
+
+impl ReplicaManager {
+    /// Opens all existing logs and creates the partitions of this node. Other logs are set aside as
+    /// stray. Blocks on disk I/O.
+    pub(crate) fn load_logs(&self, image: &Arc<MetadataImage>) {
+        let mut applied = self.applied_image.lock();
+        *applied = Some(image.clone());
+        let started = clock::now();
+        let log_config =
+            |name: &TopicPartition| config::partition_config(&self.options, image, &name.topic).log;
+        let progress_log = RecoveryProgressLog::new(started);
+        let progress = |name: &TopicPartition, progress: RecoveryProgress| {
+            progress_log.log_progress(clock::now(), name, progress);
+        };
+        let threads = self
+            .options
+            .startup_config()
+            .num_recovery_threads_per_data_dir;
+        self.delete_logs_without_segments(image);
+        let loaded = self.dirs.load(&LoadOptions {
+            config_of: &log_config,
+            threads_per_dir: usize::try_from(threads).unwrap_or(1),
+            now_ms: clock::wall_ms(),
+            progress: &progress,
+        });
+        for dir in loaded.deleted {
+            self.delete_dir_later(dir);
+        }
+        self.handle_failed_dirs(loaded.failed);
+        for duplicate in loaded.duplicates {
+            self.resolve_duplicate_log(image, duplicate);
+        }
+        let resumable_moves = self.open_future_logs(image, loaded.futures);
+        let strays = self.set_aside_stray_logs(image);
+        self.find_lost_logs(image, &strays);
+        self.update_partitions(image, image.partitions_on_broker(self.node).collect());
+        self.handle_failed_dirs(self.dirs.correct_checkpoints());
+        self.dirs.forget_previous();
+        for (topic, topic_partition) in resumable_moves {
+            if let Some(partition) = self.partition(topic, topic_partition.partition)
+                && let Some(copy) = self.dirs.future_log(&topic_partition)
+            {
+                self.resume_move(&partition, copy);
+            }
+        }
+        self.effective_image.send_replace(image.clone());
+        self.is_loaded.store(true, Ordering::Release);
+        let took = clock::now().duration_since(started);
+        info!(logs = self.dirs.logs().len(), ?took, "the logs are open");
+    }
+
+    fn set_aside_stray_logs(&self, image: &MetadataImage) -> HashSet<TopicPartition> {
+        let mut strays = HashSet::new();
+        for (topic_partition, log) in self.dirs.logs() {
+            let known = self.find_local_replica(image, &topic_partition, log.topic_id);
+            if known.is_none() {
+                warn!(partition = %topic_partition, "no replica of this partition is assigned to this node, its log is set aside as stray");
+                if let Err(fault) = self.dirs.mark_stray(&topic_partition) {
+                    error!(partition = %topic_partition, %fault, "cannot set a stray log aside");
+                }
+                strays.insert(topic_partition);
+            }
+        }
+        strays
+    }
+
+    /// Decides which log is used when a partition has logs in two directories. This happens when
+    /// the process ended while a move replaced one log with the other, or when a directory failed
+    /// at that moment. The log with the later leader epoch wins, then the one with the higher end
+    /// offset.
+    fn resolve_duplicate_log(&self, image: &MetadataImage, duplicate: LogHandle) {
+        let topic_partition = duplicate.log.lock().partition().clone();
+        let Some(present) = self.dirs.log(&topic_partition) else {
+            self.dirs.replace_log(&topic_partition, duplicate);
+            return;
+        };
+        let found = find_registration(image, &topic_partition);
+        let registered = found.and_then(|(_, it)| assigned_dir(it, self.node));
+        let topic = image.topics.topic_by_name(&topic_partition.topic);
+        let rank = |log: &LogHandle| {
+            let is_registered = Some(log.dir.id()) == registered;
+            let is_of_topic = log.topic_id.is_none() || log.topic_id == topic.map(|topic| topic.id);
+            let epoch = log.reader.latest_epoch().map_or(-1, |epoch| epoch.0);
+            let end = log.reader.log_end_offset();
+            (is_of_topic, epoch, end, is_registered)
+        };
+        let (used, other) = match rank(&duplicate) > rank(&present) {
+            true => (duplicate, present),
+            false => (present, duplicate),
+        };
+        warn!(
+            partition = %topic_partition,
+            used = %used.dir.path().display(),
+            other = %other.dir.path().display(),
+            "the partition has logs in two directories"
+        );
+        let is_done = Some(used.dir.id()) == registered;
+        self.dirs.replace_log(&topic_partition, used);
+        let mut log = other.log.lock();
+        let deleted = match is_done {
+            true => other.dir.delete(&mut log).map(Some),
+            false => other.dir.mark_stray(&mut log).map(|()| None),
+        };
+        drop(log);
+        match deleted {
+            Ok(Some(deleted)) => self.delete_dir_later(deleted),
+            Ok(None) => {}
+            Err(fault) => self.take_dir_offline(&other.dir, fault),
+        }
+    }
+
+    /// Opens the future logs (copies made by moves between log directories) that the last process
+    /// left. Returns the partitions whose move can be resumed because the original log exists.
+    fn open_future_logs(
+        &self,
+        image: &MetadataImage,
+        future_dirs: Vec<(PartitionDir, Arc<LogDir>)>,
+    ) -> Vec<(TopicId, TopicPartition)> {
+        let mut resumable_moves = Vec::new();
+        for (partition_dir, dir) in future_dirs {
+            let topic_partition = partition_dir.partition.clone();
+            let known = self.find_local_replica(image, &topic_partition, partition_dir.topic_id);
+            let original = self.dirs.log(&topic_partition);
+            let is_there = original
+                .as_ref()
+                .is_some_and(|log| log.dir.id() == dir.id());
+            let config = config::partition_config(&self.options, image, &topic_partition.topic);
+            let (dirs, now_ms) = (&self.dirs, clock::wall_ms());
+            let copy = match dirs.open_future(&partition_dir, &dir, config.log, now_ms) {
+                Ok(copy) => copy,
+                Err(fault @ Fault::Disk { .. }) => {
+                    self.take_dir_offline(&dir, fault);
+                    continue;
+                }
+                Err(fault) => {
+                    warn!(partition = %topic_partition, %fault, "cannot open the future log of this partition, deleting it");
+                    self.delete_dir_later(dir.deleted_dir(&partition_dir));
+                    continue;
+                }
+            };
+            let Some((topic, it)) = known.filter(|_| !is_there) else {
+                warn!(partition = %topic_partition, "the future log of this partition is obsolete, deleting it");
+                self.delete_future_log(&topic_partition);
+                continue;
+            };
+            if copy.topic_id.is_none()
+                && let Err(fault) = dir.identify_log(&copy.log.lock(), topic.id)
+            {
+                self.take_dir_offline(&dir, fault);
+                continue;
+            }
+            if original.is_some() {
+                resumable_moves.push((topic.id, topic_partition));
+                continue;
+            }
+            let is_assigned = assigned_dir(it, self.node) == Some(dir.id());
+            if is_assigned && !self.dirs.has_offline() && !self.dirs.has_damaged(&topic_partition) {
+                warn!(partition = %topic_partition, "the original log is missing, using its future log instead");
+                if let Some(Err(fault)) = self.dirs.promote_orphaned_future(&topic_partition) {
+                    self.take_dir_offline(&dir, fault);
+                }
+            } else {
+                // The original log may be in an offline directory that comes back later.
+                self.dirs.forget_future(&topic_partition);
+            }
+        }
+        resumable_moves
+    }
+
+    /// The registration of a log's partition, if a replica is assigned to this node. `topic_id` is
+    /// the topic id of the log, if it is known.
+    fn find_local_replica<'a>(
+        &self,
+        image: &'a MetadataImage,
+        topic_partition: &TopicPartition,
+        topic_id: Option<TopicId>,
+    ) -> Option<(&'a Arc<Topic>, &'a Arc<topics::Partition>)> {
+        find_registration(image, topic_partition).filter(|(topic, registration)| {
+            topic_id.is_none_or(|id| id == topic.id) && registration.replicas.contains(&self.node)
+        })
+    }
+
+    fn delete_future_log(&self, topic_partition: &TopicPartition) {
+        match self.dirs.delete_future(topic_partition) {
+            Some((_, Ok(deleted))) => self.delete_dir_later(deleted),
+            Some((dir, Err(fault))) => self.take_dir_offline(&dir, fault),
+            None => {}
+        }
+    }
+}
+
+fn find_registration<'a>(
+    image: &'a MetadataImage,
+    topic_partition: &TopicPartition,
+) -> Option<(&'a Arc<Topic>, &'a Arc<topics::Partition>)> {
+    let topic = image.topics.topic_by_name(&topic_partition.topic)?;
+    Some((topic, topic.partitions.get(&topic_partition.partition)?))
+}

@@ -1,0 +1,72 @@
+//! Waits for the followers of a partition: until records are committed, as a Produce request with
+//! acks=all requires, or until they are deleted everywhere.
+
+use std::future::pending;
+use std::pin::pin;
+use std::sync::Arc;
+
+use tokio::sync::Notify;
+
+use super::partition::Partition;
+use crate::base::LeaderEpoch;
+use crate::replica::fault::PartitionFault;
+
+/// Waits without a timeout until all records below `end_offset` are committed, and flushed if the
+/// topic requires it. Fails if this node, which was the leader in `epoch`, gets another role.
+pub(crate) async fn wait_until_committed(
+    partition: &Arc<Partition>,
+    end_offset: i64,
+    epoch: LeaderEpoch,
+) -> Result<(), PartitionFault> {
+    partition.flush_if_required(end_offset).await?;
+    let is_committed = || partition.is_committed(end_offset, epoch);
+    wait_until(partition, is_committed, pending()).await
+}
+
+/// Waits like `wait_until_committed`, but for the followers only until `timeout` completes
+/// (DelayedProduce).
+pub(crate) async fn wait_until_committed_by(
+    partition: Arc<Partition>,
+    end_offset: i64,
+    epoch: LeaderEpoch,
+    timeout: impl Future<Output = ()>,
+) -> Result<(), PartitionFault> {
+    partition.flush_if_required(end_offset).await?;
+    let is_committed = || partition.is_committed(end_offset, epoch);
+    wait_until(&partition, is_committed, timeout).await?;
+    match partition.leadership().state().has_min_isr() {
+        true => Ok(()),
+        false => Err(PartitionFault::NotEnoughReplicasAfterAppend),
+    }
+}
+
+/// Waits until no live replica has records below `offset` (DelayedDeleteRecords).
+pub(crate) async fn wait_until_deleted_by(
+    partition: &Partition,
+    offset: i64,
+    timeout: impl Future<Output = ()>,
+) -> Result<(), PartitionFault> {
+    let is_deleted = || Ok(partition.low_watermark()? >= offset);
+    wait_until(partition, is_deleted, timeout).await
+}
+
+async fn wait_until(
+    partition: &Partition,
+    is_done: impl Fn() -> Result<bool, PartitionFault>,
+    timeout: impl Future<Output = ()>,
+) -> Result<(), PartitionFault> {
+    if is_done()? {
+        return Ok(());
+    }
+    let waker = Arc::new(Notify::new());
+    let _place = partition.waiters.register(&waker);
+    let mut timeout = pin!(timeout);
+    while !is_done()? {
+        tokio::select! {
+            biased;
+            () = waker.notified() => {}
+            () = &mut timeout => return Err(PartitionFault::CommitTimedOut),
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,65 @@
+//! Keeps the compaction and the truncation of one log apart (LogManager.abortAndPauseCleaning). A
+//! compaction must not remove a record in favor of a newer one that is truncated.
+
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use parking_lot::{Mutex, MutexGuard};
+
+/// Held by a compaction, which gives way to a truncation.
+#[derive(Debug, Default)]
+pub(in crate::replica) struct CompactionLock {
+    lock: Mutex<()>,
+    /// Changes before and after each truncation.
+    generation: AtomicU32,
+}
+
+/// No compaction runs until this value is dropped.
+pub(in crate::replica) struct Interruption<'a> {
+    generation: &'a AtomicU32,
+    _guard: MutexGuard<'a, ()>,
+}
+
+impl CompactionLock {
+    /// A compaction reads this number before it selects records, and stops when it changes.
+    pub(in crate::replica) fn generation(&self) -> u32 {
+        self.generation.load(Ordering::Acquire)
+    }
+
+    /// Starts a compaction of the records that were selected in `generation`, if they are unchanged.
+    pub(in crate::replica) fn begin(&self, generation: u32) -> Option<MutexGuard<'_, ()>> {
+        Some(self.lock.lock()).filter(|_| self.generation() == generation)
+    }
+
+    /// Stops a running compaction and blocks until it has ended.
+    pub(in crate::replica) fn interrupt(&self) -> Interruption<'_> {
+        self.generation.fetch_add(1, Ordering::AcqRel);
+        Interruption {
+            generation: &self.generation,
+            _guard: self.lock.lock(),
+        }
+    }
+}
+
+impl Drop for Interruption<'_> {
+    fn drop(&mut self) {
+        self.generation.fetch_add(1, Ordering::AcqRel);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_selected_before_or_during_a_truncation_are_not_compacted() {
+        let lock = CompactionLock::default();
+        let before = lock.generation();
+        let truncation = lock.interrupt();
+        let during = lock.generation();
+        assert_ne!(before, during);
+        drop(truncation);
+        assert!(lock.begin(before).is_none());
+        assert!(lock.begin(during).is_none());
+        assert!(lock.begin(lock.generation()).is_some());
+    }
+}

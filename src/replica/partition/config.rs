@@ -1,0 +1,156 @@
+//! The configuration of a partition: the topic's own settings, and the broker's for everything
+//! else.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::isr::IsrLimits;
+use crate::base::NodeId;
+use crate::config::options::{EffectiveOptions, Options};
+use crate::config::{BrokerConfig, CompressionType, OptionValues, TimestampType, TopicConfig};
+use crate::log::config::LogConfig;
+use crate::metadata::image::MetadataImage;
+use crate::metadata::image::configs::Resource;
+use crate::protocol::follower_fetch::FetchSettings;
+use crate::protocol::records::batch;
+use crate::protocol::records::compress::{Codec, Compression};
+
+/// Minimum decompressed size of a batch that is always allowed. Larger ones are allowed if
+/// `socket.request.max.bytes` allows larger requests.
+const DECOMPRESSED_BYTES_LIMIT_MIN: u64 = 128 << 20;
+
+/// A duration from an option in milliseconds; negative values become zero.
+pub(in crate::replica) fn duration_from_ms(ms: i64) -> Duration {
+    Duration::from_millis(u64::try_from(ms).unwrap_or(0))
+}
+
+/// Converts topic and broker options to the configuration of a log.
+pub(super) fn log_config(topic: &TopicConfig, broker: &BrokerConfig) -> LogConfig {
+    let cleanup = topic.cleanup();
+    let request_bytes = u64::try_from(broker.socket_request_max_bytes).unwrap_or(0);
+    LogConfig {
+        segment_bytes: u64::try_from(topic.segment_size()).unwrap_or(u64::MAX),
+        segment_ms: segment_ms(topic),
+        segment_jitter_ms: topic.segment_jitter_ms,
+        segment_index_bytes: usize::try_from(topic.segment_index_bytes).unwrap_or(usize::MAX),
+        index_interval_bytes: u64::try_from(topic.index_interval_bytes).unwrap_or(0),
+        max_message_bytes: usize::try_from(topic.max_message_bytes).unwrap_or(0),
+        inflated_bytes_max: DECOMPRESSED_BYTES_LIMIT_MIN.max(request_bytes),
+        timestamp_type: match topic.timestamp_type() {
+            TimestampType::CreateTime => batch::TimestampType::CreateTime,
+            TimestampType::LogAppendTime => batch::TimestampType::LogAppendTime,
+        },
+        timestamp_before_max_ms: topic.message_timestamp_before_max_ms,
+        timestamp_after_max_ms: topic.message_timestamp_after_max_ms,
+        compression: topic_compression(topic),
+        compact: cleanup.compact,
+        delete: cleanup.delete,
+        retention_ms: topic.retention_ms,
+        retention_bytes: topic.retention_bytes,
+        file_delete_delay_ms: topic.file_delete_delay_ms,
+        delete_retention_ms: topic.delete_retention_ms,
+        min_cleanable_ratio: topic.min_cleanable_dirty_ratio,
+        min_compaction_lag_ms: topic.min_compaction_lag_ms,
+        max_compaction_lag_ms: topic.max_compaction_lag_ms,
+        flush_messages: topic.flush_messages,
+        flush_ms: topic.flush_ms,
+        preallocate: topic.preallocate,
+        producer_id_expiration_ms: i64::from(broker.producer_id_expiration_ms),
+        ..LogConfig::default()
+    }
+}
+
+/// A segment is compacted only once it is closed, so one that must be compacted soon is closed soon
+/// (LogConfig.maxSegmentMs).
+fn segment_ms(topic: &TopicConfig) -> i64 {
+    match topic.cleanup().compact {
+        true => topic.segment_ms.min(topic.max_compaction_lag_ms),
+        false => topic.segment_ms,
+    }
+}
+
+fn topic_compression(topic: &TopicConfig) -> Option<Compression> {
+    let with_level = |codec, level| {
+        let level = Some(level);
+        Some(Compression { codec, level })
+    };
+    match topic.compression() {
+        CompressionType::Producer => None,
+        CompressionType::Uncompressed => Some(Codec::None.into()),
+        CompressionType::Gzip => with_level(Codec::Gzip, topic.compression_gzip_level),
+        CompressionType::Snappy => Some(Codec::Snappy.into()),
+        CompressionType::Lz4 => with_level(Codec::Lz4, topic.compression_lz4_level),
+        CompressionType::Zstd => with_level(Codec::Zstd, topic.compression_zstd_level),
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct PartitionConfig {
+    pub(crate) log: Arc<LogConfig>,
+    pub(crate) isr_limits: IsrLimits,
+}
+
+/// Computes the configuration of a topic's partitions. The topic's own settings come from `image`.
+pub(crate) fn partition_config(
+    options: &Options,
+    image: &MetadataImage,
+    topic: &str,
+) -> PartitionConfig {
+    let current = options.current();
+    let topic_overrides = image.configs.options_of(&Resource::topic(topic));
+    let topic_overrides =
+        topic_overrides.map_or_else(OptionValues::new, |own| OptionValues::clone(own));
+    read_partition_config(&current, &topic_overrides).unwrap_or_else(|| {
+        // A later release may have stored settings that this one does not support.
+        tracing::warn!(
+            topic,
+            "cannot parse the configuration of this topic, using the broker's defaults"
+        );
+        read_partition_config(&current, &OptionValues::new())
+            .expect("the broker's own options were read at its start")
+    })
+}
+
+fn read_partition_config(
+    current: &EffectiveOptions,
+    topic_overrides: &OptionValues,
+) -> Option<PartitionConfig> {
+    let topic = current.config.topic_config(topic_overrides).ok()?;
+    Some(PartitionConfig {
+        log: Arc::new(log_config(&topic, &current.config)),
+        isr_limits: IsrLimits {
+            min_in_sync: usize::try_from(topic.min_insync_replicas).unwrap_or(1),
+            lag_max: duration_from_ms(current.config.replica_lag_time_max_ms),
+        },
+    })
+}
+
+/// The options of the fetchers.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::replica) struct FetcherConfig {
+    pub(in crate::replica) fetch: FetchSettings,
+    pub(in crate::replica) wait_max: Duration,
+    pub(in crate::replica) backoff_max: Duration,
+    pub(in crate::replica) timeout: Duration,
+}
+
+impl FetcherConfig {
+    pub(in crate::replica) fn new(
+        follower: NodeId,
+        broker_epoch: i64,
+        config: &BrokerConfig,
+    ) -> Self {
+        Self {
+            fetch: FetchSettings {
+                follower,
+                broker_epoch,
+                min_bytes: config.replica_fetch_min_bytes,
+                response_bytes_max: config.replica_fetch_response_max_bytes,
+                partition_bytes_max: config.replica_fetch_max_bytes,
+            },
+            wait_max: duration_from_ms(config.replica_fetch_wait_max_ms.into()),
+            backoff_max: duration_from_ms(config.replica_fetch_backoff_ms.max(1).into()),
+            timeout: duration_from_ms(config.replica_socket_timeout_ms.into()),
+        }
+    }
+}

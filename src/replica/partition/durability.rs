@@ -1,0 +1,203 @@
+//! Flushes that produce responses wait for (`flush.messages`) and flushes after a time limit
+//! (`flush.ms`).
+//!
+//! A partition runs one flush at a time for all requests that wait when it begins. A failed flush
+//! is never repeated: the log directory goes offline.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use super::config::duration_from_ms;
+use super::leadership::Leadership;
+use super::partition::Partition;
+use crate::log::fault::Fault;
+use crate::log::flush_state::{Flush, FlushDeadline};
+use crate::log::log::{Log, LogAppendInfo};
+use crate::os::{clock, tasks};
+use crate::replica::fault::PartitionFault;
+
+/// Maximum number of flushed bytes that a recovery has to scan again, by their batch headers.
+const UNCHECKPOINTED_BYTES_MAX: u64 = 4 << 20;
+
+impl Partition {
+    /// Schedules the flush that `flush.messages` or `flush.ms` requires after an append.
+    pub(super) fn schedule_required_flush(&self, appended: &LogAppendInfo) {
+        match appended.flush_deadline {
+            FlushDeadline::Immediate => {
+                let required = &self.durability.required_end_offset;
+                required.fetch_max(appended.last_offset + 1, Ordering::AcqRel);
+            }
+            FlushDeadline::WithinMs(ms) => {
+                let is_scheduled = &self.durability.is_flush_scheduled;
+                if !is_scheduled.swap(true, Ordering::AcqRel) {
+                    let at = clock::now() + duration_from_ms(ms);
+                    self.background.request_flush_at(at, &self.name);
+                }
+            }
+            FlushDeadline::NoDeadline => {}
+        }
+    }
+
+    pub(crate) fn flush_in_background(&self) {
+        self.background.request_flush(&self.name);
+    }
+
+    /// Whether records below `end_offset` must be flushed before a response may be sent.
+    pub(crate) fn needs_flush_before_response(&self, end_offset: i64) -> bool {
+        self.durability.required_end_offset.load(Ordering::Acquire) >= end_offset
+            && self.reader().durable_offset() < end_offset
+    }
+
+    /// The end offset of the records that may become visible. Like Kafka, which flushes during the
+    /// append (UnifiedLog.append), at most `flush.messages` - 1 visible records are not durable.
+    pub(super) fn visible_end_offset(&self) -> i64 {
+        let reader = self.reader();
+        let undurable = reader.config().flush_messages.max(1) - 1;
+        let most = reader.durable_offset().saturating_add(undurable);
+        reader.log_end_offset().min(most)
+    }
+
+    /// Waits until records below `end_offset` are flushed, if a response may not be sent before.
+    pub(crate) async fn flush_if_required(
+        self: &Arc<Self>,
+        end_offset: i64,
+    ) -> Result<(), PartitionFault> {
+        if !self.needs_flush_before_response(end_offset) {
+            return Ok(());
+        }
+        let _turn = self.durability.flush_lock.lock().await;
+        if !self.needs_flush_before_response(end_offset) {
+            // The flush of another request has covered these records.
+            return Ok(());
+        }
+        let this = self.clone();
+        let flushed = tasks::spawn_blocking(move || this.flush_now()).await;
+        flushed.unwrap_or(Err(PartitionFault::Panicked))
+    }
+
+    /// Flushes everything that was appended so far. Blocks on disk I/O.
+    pub(in crate::replica) fn flush_now(&self) -> Result<(), PartitionFault> {
+        self.flush_with(|log| log.begin_flush())
+    }
+
+    /// Flushes a long active segment and stores its end as the start of a later recovery, so that
+    /// this needs to scan less. Blocks on disk I/O.
+    pub(in crate::replica) fn checkpoint_active_segment(&self) {
+        if self.with_log(|log| log.is_resume_point_due(UNCHECKPOINTED_BYTES_MAX)) {
+            // `flush_with` has already reported the fault.
+            let _ = self.flush_with(|log| log.begin_flush_with_resume_point());
+        }
+    }
+
+    fn flush_with(
+        &self,
+        begin: impl FnOnce(&mut Log) -> Result<Flush, Fault>,
+    ) -> Result<(), PartitionFault> {
+        if self.is_offline() {
+            // After a failed sync, the next one can succeed although data was lost.
+            return Err(PartitionFault::Offline);
+        }
+        let is_scheduled = &self.durability.is_flush_scheduled;
+        is_scheduled.store(false, Ordering::Release);
+        let flush = self.with_log(begin);
+        let flushed = flush.and_then(|flush| match flush.sync() {
+            Ok(()) => self.with_log(|log| log.finish_flush(&flush)),
+            // The log has moved to another directory meanwhile, where all its records are durable.
+            Err(fault)
+                if fault.is_not_found() && self.with_log(|log| !log.is_flush_valid(&flush)) =>
+            {
+                Ok(())
+            }
+            Err(fault) => Err(fault),
+        });
+        match flushed {
+            Ok(()) => {
+                self.handle_event(Leadership::appended);
+                Ok(())
+            }
+            Err(fault) => Err(self.write_failed(fault)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::config::LogConfig;
+    use crate::log::producers::TransactionVerification;
+    use crate::log::testkit::batch;
+    use crate::os::disk::TempDir;
+    use crate::replica::testkit::leader;
+
+    /// Appends one record and returns when it must be durable.
+    async fn append(partition: &Arc<Partition>) -> FlushDeadline {
+        let appended = partition.append(
+            batch(1, 10),
+            false,
+            TransactionVerification::NotRequired,
+            true,
+        );
+        appended.await.unwrap().flush_deadline
+    }
+
+    #[tokio::test]
+    async fn one_flush_serves_all_requests_that_wait_for_it() {
+        let dir = TempDir::new();
+        let config = LogConfig {
+            flush_messages: 1,
+            ..LogConfig::default()
+        };
+        let partition = leader(&dir, config);
+        for _ in 0..5 {
+            assert_eq!(append(&partition).await, FlushDeadline::Immediate);
+        }
+        assert!(partition.needs_flush_before_response(1));
+        assert!(partition.needs_flush_before_response(5));
+        // The records are not visible before the flush.
+        assert_eq!(partition.high_watermark(), 0);
+        partition.flush_if_required(2).await.unwrap();
+        assert_eq!(partition.high_watermark(), 5);
+        assert!(!partition.needs_flush_before_response(5));
+        assert_eq!(partition.reader().durable_offset(), 5);
+        assert_eq!(partition.with_log(|log| log.recovery_point()), 5);
+    }
+
+    #[tokio::test]
+    async fn a_failed_directory_is_not_flushed_again() {
+        let dir = TempDir::new();
+        let partition = leader(&dir, LogConfig::default());
+        append(&partition).await;
+        partition.flush_now().unwrap();
+        append(&partition).await;
+        partition.mark_offline();
+        assert!(matches!(
+            partition.flush_now(),
+            Err(PartitionFault::Offline)
+        ));
+        assert_eq!(partition.with_log(|log| log.recovery_point()), 1);
+    }
+
+    #[tokio::test]
+    async fn responses_wait_for_a_flush_only_if_the_topic_requires_it() {
+        let dir = TempDir::new();
+        let config = LogConfig {
+            flush_messages: 3,
+            flush_ms: 1000,
+            ..LogConfig::default()
+        };
+        let partition = leader(&dir, config);
+        assert_eq!(append(&partition).await, FlushDeadline::WithinMs(1000));
+        assert!(!partition.needs_flush_before_response(1));
+        let planned = partition.background.next_due_time().unwrap();
+        assert!(planned > clock::now() && planned <= clock::now() + duration_from_ms(1000));
+        append(&partition).await;
+        assert_eq!(partition.high_watermark(), 2);
+        assert_eq!(append(&partition).await, FlushDeadline::Immediate);
+        assert!(partition.needs_flush_before_response(3));
+        // The third record is visible only after a flush.
+        assert_eq!(partition.high_watermark(), 2);
+        partition.flush_now().unwrap();
+        assert!(!partition.needs_flush_before_response(3));
+        assert_eq!(partition.high_watermark(), 3);
+    }
+}

@@ -1,0 +1,120 @@
+//! How far a follower has copied the log, according to its fetches (kafka.cluster.Replica).
+
+use std::time::{Duration, Instant};
+
+use crate::base::NodeId;
+use crate::metadata::image::brokers::Brokers;
+
+/// The broker epoch in fetches before version 15, and an offset that no fetch has reported.
+const UNKNOWN: i64 = -1;
+
+/// A fetch of a follower whose log does not diverge from the leader's.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FollowerFetch {
+    pub(crate) follower: NodeId,
+    pub(crate) broker_epoch: i64,
+    pub(crate) log_start_offset: i64,
+    /// The fetch offset: the follower has stored all records below it.
+    pub(crate) log_end_offset: i64,
+    pub(crate) received: Instant,
+}
+
+/// The leader's record of one follower in one leader epoch.
+#[derive(Debug)]
+pub(super) struct FollowerProgress {
+    pub(in crate::replica) id: NodeId,
+    /// The broker epoch in the last fetch.
+    pub(in crate::replica) broker_epoch: i64,
+    pub(in crate::replica) log_start_offset: i64,
+    pub(in crate::replica) log_end_offset: i64,
+    /// The time of the last fetch, and the leader's log end offset at that time.
+    last_fetch: Option<(Instant, i64)>,
+    /// The follower has all records that the leader had at this time; `None` once it lags.
+    caught_up_at: Option<Instant>,
+    registered_epoch: i64,
+    /// Whether the broker is registered and not fenced.
+    pub(super) is_alive: bool,
+    is_stopping: bool,
+}
+
+impl FollowerProgress {
+    pub(in crate::replica) fn new(id: NodeId) -> Self {
+        Self {
+            id,
+            broker_epoch: UNKNOWN,
+            log_start_offset: UNKNOWN,
+            log_end_offset: UNKNOWN,
+            last_fetch: None,
+            caught_up_at: None,
+            registered_epoch: UNKNOWN,
+            is_alive: false,
+            is_stopping: false,
+        }
+    }
+
+    pub(super) fn update_registration(&mut self, brokers: &Brokers) {
+        let broker = brokers.registration(self.id);
+        let epoch = broker.map_or(UNKNOWN, |it| it.epoch);
+        if epoch != self.registered_epoch && epoch != self.broker_epoch {
+            // A restarted broker may have lost records that it had fetched.
+            self.forget_position();
+        }
+        self.registered_epoch = epoch;
+        self.is_alive = broker.is_some_and(|it| !it.fenced);
+        self.is_stopping = broker.is_some_and(|it| it.in_controlled_shutdown);
+    }
+
+    /// Makes the follower count as lagging until its fetches prove otherwise.
+    pub(super) fn forget_position(&mut self) {
+        (self.log_end_offset, self.broker_epoch) = (UNKNOWN, UNKNOWN);
+        (self.last_fetch, self.caught_up_at) = (None, None);
+    }
+
+    /// Gives a member of the ISR the full time for its first fetch.
+    pub(super) fn presume_caught_up(&mut self, now: Instant) {
+        if self.last_fetch.is_none() {
+            self.caught_up_at.get_or_insert(now);
+        }
+    }
+
+    /// Whether a fetch comes from an earlier process of the broker (KIP-903).
+    pub(super) fn is_stale(&self, fetch: &FollowerFetch) -> bool {
+        fetch.broker_epoch != UNKNOWN && fetch.broker_epoch < self.registered_epoch
+    }
+
+    pub(super) fn record_fetch(&mut self, fetch: &FollowerFetch, leader_end_offset: i64) {
+        // Under constant appends a follower never reaches the current end. It keeps pace if it
+        // reaches the end as of its previous fetch.
+        let this_fetch = Some((fetch.received, leader_end_offset));
+        let mut fetches = [this_fetch, self.last_fetch].into_iter().flatten();
+        let reached = fetches.find(|(_, end)| fetch.log_end_offset >= *end);
+        self.caught_up_at = self.caught_up_at.max(reached.map(|(at, _)| at));
+        self.last_fetch = this_fetch;
+        self.broker_epoch = fetch.broker_epoch;
+        self.log_start_offset = fetch.log_start_offset;
+        self.log_end_offset = fetch.log_end_offset;
+    }
+
+    /// Marks the follower as lagging if it lacks records and has not caught up for `lag_max`.
+    pub(in crate::replica) fn check_lag(
+        &mut self,
+        leader_end_offset: i64,
+        lag_max: Duration,
+        now: Instant,
+    ) {
+        if self.log_end_offset != leader_end_offset {
+            self.caught_up_at
+                .take_if(|at| now.saturating_duration_since(*at) > lag_max);
+        }
+    }
+
+    pub(super) fn is_lagging(&self) -> bool {
+        self.caught_up_at.is_none()
+    }
+
+    /// Whether the follower keeps pace and the controller would accept it in the ISR (KIP-841).
+    pub(super) fn is_isr_candidate(&self) -> bool {
+        let is_registered = [UNKNOWN, self.registered_epoch].contains(&self.broker_epoch);
+        !self.is_lagging() && self.is_alive && !self.is_stopping && is_registered
+    }
+}

@@ -1,0 +1,67 @@
+//! The leader and the in-sync replicas (ISR) of a partition, as the controller has decided them.
+
+use std::time::Duration;
+
+use crate::base::{LeaderEpoch, NodeId, PartitionEpoch};
+use crate::metadata::image::topics;
+use crate::metadata::record::NO_LEADER;
+
+/// The leader, the epochs and the replicas of a partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct LeaderAndIsr {
+    pub(crate) leader: NodeId,
+    pub(crate) leader_epoch: LeaderEpoch,
+    pub(crate) partition_epoch: PartitionEpoch,
+    pub(crate) replicas: Vec<NodeId>,
+    pub(crate) isr: Vec<NodeId>,
+    pub(crate) limits: IsrLimits,
+}
+
+/// The options that concern the ISR.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct IsrLimits {
+    /// `min.insync.replicas` of the topic.
+    pub(crate) min_in_sync: usize,
+    /// `replica.lag.time.max.ms`.
+    pub(crate) lag_max: Duration,
+}
+
+impl LeaderAndIsr {
+    pub(crate) fn from_registration(registration: &topics::Partition, limits: IsrLimits) -> Self {
+        Self {
+            leader: registration.leader,
+            leader_epoch: registration.leader_epoch,
+            partition_epoch: registration.partition_epoch,
+            replicas: registration.replicas.clone(),
+            isr: registration.isr.clone(),
+            limits,
+        }
+    }
+
+    /// The leader and ISR before the first metadata update.
+    pub(in crate::replica) fn unknown() -> Self {
+        Self {
+            leader: NO_LEADER,
+            leader_epoch: LeaderEpoch(-1),
+            partition_epoch: PartitionEpoch(-1),
+            replicas: Vec::new(),
+            isr: Vec::new(),
+            limits: IsrLimits::default(),
+        }
+    }
+
+    /// `min.insync.replicas`, but never more than there are replicas (KAFKA-15579).
+    pub(crate) fn required_in_sync(&self) -> usize {
+        self.limits.min_in_sync.min(self.replicas.len())
+    }
+
+    /// An only replica lacks nothing, although it is outside the ISR while its broker starts.
+    pub(in crate::replica) fn has_all_in_sync(&self) -> bool {
+        self.replicas.len() == 1 || self.replicas.iter().all(|id| self.isr.contains(id))
+    }
+
+    /// Whether enough replicas are in sync for acks=all.
+    pub(crate) fn has_min_isr(&self) -> bool {
+        self.isr.len() >= self.required_in_sync()
+    }
+}

@@ -1,0 +1,417 @@
+//! The role of this node in one partition, its high watermark, and the leader's decisions about the
+//! in-sync replicas (kafka.cluster.Partition). A state machine without I/O.
+//!
+//! | the metadata names | role | the high watermark |
+//! |---|---|---|
+//! | this node | `Leading` | rises to the smallest log end of the ISR, if that is large enough |
+//! | another node | `Following` | rises with the leader's, and falls with a truncation |
+//! | no leader | `Idle` | stays |
+//!
+//! Only the controller changes the ISR. While a proposal is undecided, the members of the old and of
+//! the new ISR count for the high watermark (KIP-497). A replaced leader therefore commits nothing:
+//! its successor no longer fetches from it, and the controller refuses its proposals.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::follower_progress::{FollowerFetch, FollowerProgress};
+use super::isr::{IsrLimits, LeaderAndIsr};
+use crate::base::{LeaderEpoch, NodeId};
+use crate::metadata::image::brokers::Brokers;
+use crate::metadata::record::NO_LEADER;
+use crate::protocol::alter_partition::{IsrDecision, IsrProposal};
+use crate::replica::fault::PartitionFault;
+
+/// The replication state of one replica.
+#[derive(Debug)]
+pub(in crate::replica) struct Leadership {
+    local_node: NodeId,
+    state: Arc<LeaderAndIsr>,
+    high_watermark: i64,
+    role: Role,
+}
+
+#[derive(Debug)]
+enum Role {
+    Idle,
+    Following {
+        /// Whether this node was the leader before the current one.
+        is_predecessor: bool,
+    },
+    Leading(Leading),
+}
+
+#[derive(Debug)]
+struct Leading {
+    /// The epoch since which this node has had no other role, and so has not truncated its log.
+    first_epoch: LeaderEpoch,
+    /// The log end offset when the current epoch began.
+    epoch_start_offset: i64,
+    followers: Vec<FollowerProgress>,
+    proposal: Option<IsrProposal>,
+}
+
+/// The end of the local log at the time of an event.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::replica) struct LogEnd {
+    pub(in crate::replica) offset: i64,
+    /// The end of the records that do not wait for a flush.
+    pub(super) visible_offset: i64,
+}
+
+/// What has to be done after an event.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[must_use]
+pub(in crate::replica) struct Effects {
+    pub(super) high_watermark_moved: bool,
+    pub(super) low_watermark_may_have_moved: bool,
+    /// Whether a new proposal has to be sent to the controller.
+    pub(super) proposed: bool,
+}
+
+// Queries.
+impl Leadership {
+    pub(in crate::replica) fn new(local_node: NodeId, high_watermark: i64) -> Self {
+        Self {
+            local_node,
+            state: Arc::new(LeaderAndIsr::unknown()),
+            high_watermark,
+            role: Role::Idle,
+        }
+    }
+
+    pub(in crate::replica) fn state(&self) -> &Arc<LeaderAndIsr> {
+        &self.state
+    }
+
+    pub(in crate::replica) fn high_watermark(&self) -> i64 {
+        self.high_watermark
+    }
+
+    pub(in crate::replica) fn is_following(&self, epoch: LeaderEpoch) -> bool {
+        matches!(self.role, Role::Following { .. }) && self.state.leader_epoch == epoch
+    }
+
+    /// Whether a client that takes this node for the leader probably has newer metadata. The clients
+    /// of a former leader have older metadata instead.
+    pub(super) fn may_have_been_elected(&self) -> bool {
+        matches!(self.role, Role::Following { is_predecessor } if !is_predecessor)
+            && self.state.isr.contains(&self.local_node)
+    }
+
+    pub(in crate::replica) fn has_followers(&self) -> bool {
+        self.leading().is_some_and(|it| !it.followers.is_empty())
+    }
+
+    /// The change of the ISR that waits for the controller.
+    pub(in crate::replica) fn proposal(&self) -> Option<&IsrProposal> {
+        self.leading()?.proposal.as_ref()
+    }
+
+    /// Whether the records below `end_offset` that this node had as the leader in `epoch` are
+    /// committed. Fails once other records may have replaced them.
+    pub(super) fn is_committed(
+        &self,
+        end_offset: i64,
+        epoch: LeaderEpoch,
+    ) -> Result<bool, PartitionFault> {
+        match self.leading().is_some_and(|it| it.first_epoch <= epoch) {
+            true => Ok(self.high_watermark >= end_offset),
+            false => Err(PartitionFault::NotLeader),
+        }
+    }
+
+    /// Whether the previous leader may have reported a greater high watermark (KIP-207).
+    pub(super) fn is_high_watermark_behind(&self) -> bool {
+        let is_behind = |it: &Leading| self.high_watermark < it.epoch_start_offset;
+        self.has_followers() && self.leading().is_some_and(is_behind)
+    }
+
+    /// The smallest log start offset of the leader and its followers on live brokers.
+    pub(super) fn low_watermark(&self, log_start_offset: i64) -> Result<i64, PartitionFault> {
+        let leading = self.leading().ok_or(PartitionFault::NotLeader)?;
+        let alive = leading.followers.iter().filter(|it| it.is_alive);
+        Ok(alive.fold(log_start_offset, |low, it| low.min(it.log_start_offset)))
+    }
+
+    fn leading(&self) -> Option<&Leading> {
+        match &self.role {
+            Role::Leading(leading) => Some(leading),
+            Role::Idle | Role::Following { .. } => None,
+        }
+    }
+}
+
+// Events.
+impl Leadership {
+    /// Applies the partition's registration in the metadata.
+    pub(super) fn apply_metadata(
+        &mut self,
+        new: LeaderAndIsr,
+        brokers: &Brokers,
+        end: LogEnd,
+        now: Instant,
+    ) -> Effects {
+        let is_new_epoch =
+            (new.leader, new.leader_epoch) != (self.state.leader, self.state.leader_epoch);
+        if !is_new_epoch && new.partition_epoch < self.state.partition_epoch {
+            // A response of the controller was faster than the metadata.
+            return self.apply_brokers(brokers, end);
+        }
+        if new.leader == NO_LEADER {
+            self.role = Role::Idle;
+        } else if new.leader != self.local_node {
+            if is_new_epoch {
+                let is_predecessor = self.leading().is_some();
+                self.role = Role::Following { is_predecessor };
+            }
+        } else if is_new_epoch {
+            self.role = Role::Leading(Leading {
+                first_epoch: self.leading().map_or(new.leader_epoch, |it| it.first_epoch),
+                epoch_start_offset: end.offset,
+                followers: Vec::new(),
+                proposal: None,
+            });
+        }
+        if let Role::Leading(leading) = &mut self.role {
+            leading.assign_followers(&new, brokers);
+        }
+        self.replace_state(new, now);
+        self.decide(end)
+    }
+
+    /// Applies changed registrations of brokers.
+    pub(in crate::replica) fn apply_brokers(&mut self, brokers: &Brokers, end: LogEnd) -> Effects {
+        if let Role::Leading(leading) = &mut self.role {
+            leading.assign_followers(&self.state, brokers);
+        }
+        Effects {
+            low_watermark_may_have_moved: self.has_followers(),
+            ..self.decide(end)
+        }
+    }
+
+    pub(in crate::replica) fn apply_limits(&mut self, limits: IsrLimits, end: LogEnd) -> Effects {
+        Arc::make_mut(&mut self.state).limits = limits;
+        self.decide(end)
+    }
+
+    /// Handles an append to the local log, or a flush of it.
+    pub(super) fn appended(&mut self, end: LogEnd) -> Effects {
+        Effects {
+            high_watermark_moved: self.advance_high_watermark(end),
+            ..Effects::default()
+        }
+    }
+
+    /// Handles a fetch whose position was compared with the log in `epoch`.
+    pub(in crate::replica) fn fetched(
+        &mut self,
+        fetch: &FollowerFetch,
+        epoch: LeaderEpoch,
+        end: LogEnd,
+    ) -> Result<Effects, PartitionFault> {
+        let Role::Leading(leading) = &mut self.role else {
+            return Err(PartitionFault::NotLeader);
+        };
+        if epoch != self.state.leader_epoch {
+            return Err(PartitionFault::FencedLeaderEpoch);
+        }
+        let mut followers = leading.followers.iter_mut();
+        let follower = followers.find(|it| it.id == fetch.follower && !it.is_stale(fetch));
+        let follower = follower.ok_or(PartitionFault::NotLeader)?;
+        let has_new_start = follower.log_start_offset != fetch.log_start_offset;
+        follower.record_fetch(fetch, end.offset);
+        follower.check_lag(end.offset, self.state.limits.lag_max, fetch.received);
+        Ok(Effects {
+            low_watermark_may_have_moved: has_new_start,
+            ..self.decide(end)
+        })
+    }
+
+    /// Proposes an ISR without the followers that lag.
+    pub(in crate::replica) fn check_lag(&mut self, end: LogEnd, now: Instant) -> Effects {
+        let Role::Leading(leading) = &mut self.role else {
+            return Effects::default();
+        };
+        let state = &self.state;
+        for follower in &mut leading.followers {
+            follower.check_lag(end.offset, state.limits.lag_max, now);
+        }
+        let stays = |it: &FollowerProgress| state.isr.contains(&it.id) && !it.is_lagging();
+        Effects {
+            proposed: leading.propose(state, stays),
+            ..self.appended(end)
+        }
+    }
+
+    /// Handles the controller's response to a proposal.
+    pub(in crate::replica) fn isr_decided(
+        &mut self,
+        proposal: &IsrProposal,
+        decision: IsrDecision,
+        end: LogEnd,
+        now: Instant,
+    ) -> Effects {
+        let leading = match &mut self.role {
+            Role::Leading(leading) if leading.proposal.as_ref() == Some(proposal) => leading,
+            Role::Leading(_) | Role::Following { .. } | Role::Idle => return Effects::default(),
+        };
+        match decision {
+            IsrDecision::Accepted {
+                leader_epoch,
+                partition_epoch,
+                isr,
+            } if leader_epoch == proposal.leader_epoch
+                && partition_epoch >= proposal.partition_epoch =>
+            {
+                leading.proposal = None;
+                let new = LeaderAndIsr {
+                    partition_epoch,
+                    isr,
+                    ..LeaderAndIsr::clone(&self.state)
+                };
+                self.replace_state(new, now);
+            }
+            IsrDecision::Ineligible => {
+                leading.proposal = None;
+                let followers = leading.followers.iter_mut();
+                let outside = followers.filter(|it| !self.state.isr.contains(&it.id));
+                outside.for_each(FollowerProgress::forget_position);
+            }
+            // The proposal may be in effect, so it counts until newer metadata arrives.
+            IsrDecision::Accepted { .. } | IsrDecision::Outdated => {}
+        }
+        self.decide(end)
+    }
+
+    /// Handles the high watermark of the leader in `epoch`, whose log contains the local one.
+    pub(in crate::replica) fn leader_committed(
+        &mut self,
+        high_watermark: i64,
+        epoch: LeaderEpoch,
+        end: LogEnd,
+    ) -> Effects {
+        let committed = high_watermark.min(end.offset);
+        match self.is_following(epoch) {
+            true => self.set_high_watermark(self.high_watermark.max(committed)),
+            false => Effects::default(),
+        }
+    }
+
+    /// Handles a truncation, after which the log may also start at another offset.
+    pub(in crate::replica) fn truncated(&mut self, log_start_offset: i64, end: LogEnd) -> Effects {
+        self.set_high_watermark(self.high_watermark.max(log_start_offset).min(end.offset))
+    }
+
+    fn set_high_watermark(&mut self, offset: i64) -> Effects {
+        Effects {
+            high_watermark_moved: std::mem::replace(&mut self.high_watermark, offset) != offset,
+            ..Effects::default()
+        }
+    }
+
+    fn replace_state(&mut self, new: LeaderAndIsr, now: Instant) {
+        if let Role::Leading(leading) = &mut self.role {
+            // The controller refuses a proposal that is based on an older partition epoch.
+            let is_obsolete = |it: &mut IsrProposal| it.partition_epoch != new.partition_epoch;
+            leading.proposal.take_if(is_obsolete);
+            for follower in &mut leading.followers {
+                if new.isr.contains(&follower.id) {
+                    follower.presume_caught_up(now);
+                } else if self.state.isr.contains(&follower.id) {
+                    // Its disk may have failed. The high watermark must not wait for its return.
+                    follower.forget_position();
+                }
+            }
+        }
+        self.state = Arc::new(new);
+    }
+
+    /// Proposes followers for the ISR that have all committed records, and advances the high
+    /// watermark.
+    fn decide(&mut self, end: LogEnd) -> Effects {
+        let Role::Leading(leading) = &mut self.role else {
+            return Effects::default();
+        };
+        // The previous leader may have committed everything below the start of this epoch.
+        let required = self.high_watermark.max(leading.epoch_start_offset);
+        let state = &self.state;
+        let is_member = |it: &FollowerProgress| {
+            state.isr.contains(&it.id) || (it.is_isr_candidate() && it.log_end_offset >= required)
+        };
+        Effects {
+            proposed: leading.propose(state, is_member),
+            ..self.appended(end)
+        }
+    }
+
+    fn advance_high_watermark(&mut self, end: LogEnd) -> bool {
+        // With too few replicas in sync nothing is committed, so that those which left last remain
+        // eligible as leaders (KIP-966).
+        let Some(leading) = self.leading().filter(|_| self.state.has_min_isr()) else {
+            return false;
+        };
+        let mut committed = end.visible_offset;
+        for it in &leading.followers {
+            // A candidate would never reach a high watermark that does not wait for it.
+            if self.state.isr.contains(&it.id) || leading.proposes(it.id) || it.is_isr_candidate() {
+                committed = committed.min(it.log_end_offset);
+            }
+        }
+        let rises = committed > self.high_watermark;
+        if rises {
+            self.high_watermark = committed;
+        }
+        rises
+    }
+}
+
+impl Leading {
+    fn assign_followers(&mut self, state: &LeaderAndIsr, brokers: &Brokers) {
+        self.followers.retain(|it| state.replicas.contains(&it.id));
+        for id in &state.replicas {
+            if *id != state.leader && self.follower(*id).is_none() {
+                self.followers.push(FollowerProgress::new(*id));
+            }
+        }
+        for follower in &mut self.followers {
+            follower.update_registration(brokers);
+        }
+    }
+
+    fn follower(&self, id: NodeId) -> Option<&FollowerProgress> {
+        self.followers.iter().find(|it| it.id == id)
+    }
+
+    fn proposes(&self, id: NodeId) -> bool {
+        let mut members = self.proposal.iter().flat_map(|it| &it.members);
+        members.any(|(member, _)| *member == id)
+    }
+
+    /// Proposes the ISR of the leader and the selected followers, unless that is the current one or
+    /// another proposal is undecided. New members come last.
+    fn propose(
+        &mut self,
+        state: &LeaderAndIsr,
+        is_member: impl Fn(&FollowerProgress) -> bool,
+    ) -> bool {
+        let is_unchanged = |it: &FollowerProgress| is_member(it) == state.isr.contains(&it.id);
+        if self.proposal.is_some() || self.followers.iter().all(is_unchanged) {
+            return false;
+        }
+        let outside = state.replicas.iter().filter(|id| !state.isr.contains(id));
+        let member = |id: &NodeId| match self.follower(*id) {
+            Some(follower) => is_member(follower).then_some((*id, follower.broker_epoch)),
+            None => Some((*id, -1)),
+        };
+        let members: Vec<_> = state.isr.iter().chain(outside).filter_map(member).collect();
+        self.proposal = Some(IsrProposal {
+            leader_epoch: state.leader_epoch,
+            partition_epoch: state.partition_epoch,
+            is_expansion: members.len() > state.isr.len(),
+            members,
+        });
+        true
+    }
+}

@@ -1,0 +1,39 @@
+//! One partition that has a replica on this node.
+//!
+//! - `partition`: appends, reads and offsets.
+//! - `config`: the configuration of a topic's partitions.
+//! - `isr`: the leader and the in-sync replicas.
+//! - `leadership`: decides the role, the high watermark and changes of the ISR.
+//! - `follower_progress`: how far a follower has copied the log.
+//! - `withdrawal`: decides when a replica that cannot write leaves the ISR.
+//! - `wait_list`: wakes requests that wait for a change of the partition.
+//! - `commit`: waits until records are committed.
+//! - `durability`: flushes that produce responses wait for.
+//! - `verify`: guards the first write of a transaction.
+//! - `compaction_lock`: keeps compaction and truncation apart.
+//! - `replica_move`: the state of a move to another log directory.
+
+pub(crate) mod commit;
+mod compaction_lock;
+pub(super) mod config;
+pub(crate) mod durability;
+pub(crate) mod follower_progress;
+pub(super) mod isr;
+pub(super) mod leadership;
+#[expect(
+    clippy::module_inception,
+    reason = "the folder also has the parts of a partition"
+)]
+mod partition;
+pub(super) mod replica_move;
+mod verify;
+pub(crate) mod wait_list;
+mod withdrawal;
+
+#[cfg(test)]
+mod leadership_test;
+
+pub(super) use self::partition::INLINE_BYTES;
+pub(crate) use self::partition::{
+    FetchIsolation, LogOffsetSnapshot, NotAppended, Partition, Removal,
+};

@@ -1,0 +1,765 @@
+//! A partition that has a replica on this node: its leader and ISR, log, high watermark and waiting
+//! requests.
+//!
+//! Readers get offsets and metadata without waiting for an append: only appends take the lock of
+//! the log. [`Leadership`] makes the decisions about replication, which this file carries out.
+
+use std::ops::Deref;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+
+use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard, RwLock};
+use tokio::sync::Notify;
+
+use super::compaction_lock::CompactionLock;
+use super::follower_progress::FollowerFetch;
+use super::isr::LeaderAndIsr;
+use super::leadership::{Effects, Leadership, LogEnd};
+use super::replica_move::ReplicaMove;
+use super::wait_list::WaitList;
+use super::withdrawal::Withdrawal;
+use crate::base::{DirectoryId, LeaderEpoch, NodeId, TopicId, TopicPartition};
+use crate::log::dirs::LogHandle;
+use crate::log::dirs::log_dir::LogDir;
+use crate::log::fault::{Fault, WithPath as _};
+use crate::log::flush_state::FlushDeadline;
+use crate::log::index::txn_index::AbortedTxn;
+use crate::log::log::{AppendContext, AppendError, Log, LogAppendInfo};
+use crate::log::producers::{AppendOrigin, TransactionVerification};
+use crate::log::read::{LogReader, LogSlice, LookupResult, ReadRange};
+use crate::log::rejection::Rejection;
+use crate::log::validator::{self, ValidatedBatch, ValidationContext};
+use crate::metadata::image::brokers::Brokers;
+use crate::os::{clock, disk, tasks};
+use crate::replica::background_work::BackgroundWork;
+use crate::replica::fault::PartitionFault;
+
+/// Maximum size of an append on the current thread: it costs as much as a move to the blocking
+/// pool.
+pub(in crate::replica) const INLINE_BYTES: usize = 256 << 10;
+
+/// Maximum size of a compressed batch that is appended on the current thread: its size says little
+/// about the cost of validation.
+const INLINE_COMPRESSED_BYTES: usize = 1 << 10;
+
+/// The offset up to which a fetch returns records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FetchIsolation {
+    /// Up to the log end offset, for followers.
+    LogEnd,
+    /// Up to the high watermark, for consumers with `read_uncommitted`.
+    HighWatermark,
+    /// Up to the last stable offset, for consumers with `read_committed`.
+    TxnCommitted,
+}
+
+/// The offsets of a partition, read at one moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LogOffsetSnapshot {
+    pub(crate) log_start_offset: i64,
+    pub(crate) last_stable_offset: i64,
+    pub(crate) high_watermark: i64,
+    pub(crate) log_end_offset: i64,
+}
+
+impl LogOffsetSnapshot {
+    /// The offset after the last record that a fetch with this isolation may return.
+    pub(crate) fn end_offset(&self, isolation: FetchIsolation) -> i64 {
+        match isolation {
+            FetchIsolation::LogEnd => self.log_end_offset,
+            FetchIsolation::HighWatermark => self.high_watermark,
+            FetchIsolation::TxnCommitted => self.last_stable_offset,
+        }
+    }
+}
+
+/// Why a partition was removed from this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Removal {
+    TopicDeleted,
+    /// A reassignment moved the replica to another node.
+    Reassigned,
+}
+
+#[derive(Debug)]
+pub(crate) enum NotAppended {
+    /// The batch is invalid. The rejection goes to the client.
+    Rejected(Box<Rejection>),
+    /// This node cannot append to the partition now.
+    Unavailable(PartitionFault),
+}
+
+impl From<PartitionFault> for NotAppended {
+    fn from(fault: PartitionFault) -> Self {
+        Self::Unavailable(fault)
+    }
+}
+
+/// The flushes that a partition owes.
+#[derive(Debug, Default)]
+pub(in crate::replica) struct Durability {
+    /// Records below this offset must be flushed before they are acknowledged.
+    pub(in crate::replica) required_end_offset: AtomicI64,
+    pub(super) is_flush_scheduled: AtomicBool,
+    /// Held while a flush for waiting requests is running.
+    pub(super) flush_lock: tokio::sync::Mutex<()>,
+}
+
+/// A partition that has a replica on this node.
+pub(crate) struct Partition {
+    pub(crate) name: TopicPartition,
+    pub(crate) topic_id: TopicId,
+    local_node: NodeId,
+    dir: RwLock<Arc<LogDir>>,
+    /// The log directory that the metadata names for this replica.
+    assigned_dir: Mutex<Option<DirectoryId>>,
+    is_eligible_copy: AtomicBool,
+    /// The current move to another log directory. This lock is taken before the lock of `log`.
+    pub(in crate::replica) current_move: Mutex<Option<Arc<ReplicaMove>>>,
+    reader: LogReader,
+    pub(in crate::replica) log: Arc<Mutex<Log>>,
+    /// This lock is taken after the lock of `log`, and never held during I/O.
+    leadership: Mutex<Leadership>,
+    /// A copy of the high watermark in `leadership`, for readers.
+    high_watermark: AtomicI64,
+    /// The high watermark in the last response that this replica fetched.
+    pub(in crate::replica) leader_high_watermark: AtomicI64,
+    pub(super) waiters: Arc<WaitList>,
+    log_end_waiters: Arc<WaitList>,
+    role_changed: Notify,
+    removal: OnceLock<Removal>,
+    is_offline: AtomicBool,
+    pub(in crate::replica) background: Arc<BackgroundWork>,
+    /// Whether the partition is already queued for the next retention or compaction round.
+    pub(in crate::replica) is_cleanup_queued: AtomicBool,
+    /// Whether the expiry of producer state is scheduled.
+    pub(in crate::replica) is_producer_expiry_scheduled: AtomicBool,
+    /// Whether the partition is excluded from compaction because its log could not be read.
+    pub(in crate::replica) is_uncleanable: AtomicBool,
+    pub(in crate::replica) durability: Durability,
+    pub(in crate::replica) compaction: CompactionLock,
+    pub(in crate::replica) withdrawal: Mutex<Withdrawal>,
+}
+
+impl Partition {
+    /// Creates a partition with an open log. It serves no requests until it gets a leader and ISR.
+    pub(crate) fn new(
+        topic_id: TopicId,
+        node: NodeId,
+        name: TopicPartition,
+        log: LogHandle,
+        background: Arc<BackgroundWork>,
+    ) -> Self {
+        let reader = log.reader;
+        let (start, end) = (reader.log_start_offset(), reader.log_end_offset());
+        let high_watermark = log.dir.high_watermark(&name).clamp(start, end);
+        Self {
+            name,
+            topic_id,
+            local_node: node,
+            reader,
+            log: log.log,
+            dir: RwLock::new(log.dir),
+            is_eligible_copy: AtomicBool::new(false),
+            assigned_dir: Mutex::default(),
+            current_move: Mutex::default(),
+            leadership: Mutex::new(Leadership::new(node, high_watermark)),
+            high_watermark: AtomicI64::new(high_watermark),
+            leader_high_watermark: AtomicI64::new(0),
+            waiters: Arc::default(),
+            log_end_waiters: Arc::default(),
+            role_changed: Notify::new(),
+            removal: OnceLock::new(),
+            is_offline: AtomicBool::new(false),
+            background,
+            is_cleanup_queued: AtomicBool::new(false),
+            is_producer_expiry_scheduled: AtomicBool::new(false),
+            is_uncleanable: AtomicBool::new(false),
+            durability: Durability::default(),
+            compaction: CompactionLock::default(),
+            withdrawal: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn leader_and_isr(&self) -> Arc<LeaderAndIsr> {
+        self.leadership().state().clone()
+    }
+
+    /// Locks the replication state for a query. Changes go through [`Self::handle_event`].
+    pub(in crate::replica) fn leadership(&self) -> impl Deref<Target = Leadership> {
+        self.leadership.lock()
+    }
+
+    pub(crate) fn dir(&self) -> Arc<LogDir> {
+        self.dir.read().clone()
+    }
+
+    /// Changes the log directory after a move. The caller holds the lock of the log.
+    pub(in crate::replica) fn set_dir(&self, dir: Arc<LogDir>) {
+        *self.dir.write() = dir;
+    }
+
+    /// The log directory that the metadata names for this replica.
+    pub(in crate::replica) fn assigned_dir(&self) -> Option<DirectoryId> {
+        *self.assigned_dir.lock()
+    }
+
+    pub(in crate::replica) fn set_assigned_dir(&self, dir: Option<DirectoryId>) {
+        *self.assigned_dir.lock() = dir;
+    }
+
+    /// Whether the log replaces a lost one, and must not be elected in its place (see `lost_logs`).
+    pub(in crate::replica) fn is_eligible_copy(&self) -> bool {
+        self.is_eligible_copy.load(Ordering::Acquire)
+    }
+
+    pub(in crate::replica) fn set_eligible_copy(&self, is_copy: bool) {
+        self.is_eligible_copy.store(is_copy, Ordering::Release);
+    }
+
+    /// Read access to the log, which does not take the lock of the log.
+    pub(crate) fn reader(&self) -> &LogReader {
+        &self.reader
+    }
+
+    /// The requests that wait for the high watermark or a change of the partition's state.
+    pub(crate) fn waiters(&self) -> &Arc<WaitList> {
+        &self.waiters
+    }
+
+    /// The requests that wait for an append or a change of the partition's state.
+    pub(crate) fn log_end_waiters(&self) -> &Arc<WaitList> {
+        &self.log_end_waiters
+    }
+
+    pub(in crate::replica) fn wake_all(&self) {
+        self.waiters.wake_all();
+        self.log_end_waiters.wake_all();
+        self.role_changed.notify_waiters();
+    }
+
+    /// Waits until this node no longer serves the partition as its leader in `epoch`.
+    pub(crate) async fn wait_for_end_of_epoch(&self, epoch: LeaderEpoch) {
+        loop {
+            let changed = self.role_changed.notified();
+            if self.check_leader(epoch.0).is_err() {
+                return;
+            }
+            changed.await;
+        }
+    }
+
+    /// Waits until `deadline` for metadata that makes this node the leader, if such is likely.
+    pub(crate) async fn wait_for_election(&self, deadline: Instant) {
+        while clock::now() < deadline {
+            let changed = self.role_changed.notified();
+            if !self.leadership().may_have_been_elected() {
+                return;
+            }
+            tokio::select! {
+                biased;
+                () = changed => {}
+                () = clock::sleep_until(deadline) => return,
+            }
+        }
+    }
+
+    pub(crate) fn offsets(&self) -> LogOffsetSnapshot {
+        let high_watermark = self.high_watermark.load(Ordering::Acquire);
+        LogOffsetSnapshot {
+            log_start_offset: self.reader.log_start_offset(),
+            last_stable_offset: self.reader.last_stable_offset(high_watermark),
+            high_watermark,
+            log_end_offset: self.reader.log_end_offset(),
+        }
+    }
+
+    pub(crate) fn high_watermark(&self) -> i64 {
+        self.high_watermark.load(Ordering::Acquire)
+    }
+
+    /// Whether the records below `end_offset` that this node had as the leader in `epoch` are
+    /// committed. The high watermark alone is no proof: as a follower, it may have replaced them.
+    pub(crate) fn is_committed(
+        &self,
+        end_offset: i64,
+        epoch: LeaderEpoch,
+    ) -> Result<bool, PartitionFault> {
+        self.check_online()?;
+        self.leadership().is_committed(end_offset, epoch)
+    }
+
+    /// Whether the previous leader may have reported a greater high watermark (KIP-207).
+    pub(crate) fn is_high_watermark_behind(&self) -> bool {
+        self.leadership().is_high_watermark_behind()
+    }
+
+    /// The smallest log start offset of all live replicas, which only the leader has.
+    pub(crate) fn low_watermark(&self) -> Result<i64, PartitionFault> {
+        self.check_online()?;
+        self.leadership()
+            .low_watermark(self.reader.log_start_offset())
+    }
+
+    /// Records the position of a follower, which was compared with the log in `epoch`.
+    pub(crate) fn record_follower_fetch(
+        &self,
+        fetch: &FollowerFetch,
+        epoch: LeaderEpoch,
+    ) -> Result<(), PartitionFault> {
+        let mut leadership = self.leadership.lock();
+        let effects = leadership.fetched(fetch, epoch, self.log_end())?;
+        self.carry_out(effects, leadership);
+        Ok(())
+    }
+
+    /// Changes the replication state and carries out the effects.
+    pub(in crate::replica) fn handle_event(
+        &self,
+        event: impl FnOnce(&mut Leadership, LogEnd) -> Effects,
+    ) {
+        let mut leadership = self.leadership.lock();
+        let effects = event(&mut leadership, self.log_end());
+        self.carry_out(effects, leadership);
+    }
+
+    fn log_end(&self) -> LogEnd {
+        LogEnd {
+            visible_offset: self.visible_end_offset(),
+            offset: self.reader.log_end_offset(),
+        }
+    }
+
+    fn carry_out(&self, effects: Effects, leadership: MutexGuard<'_, Leadership>) {
+        let high_watermark = leadership.high_watermark();
+        let has_first_commit = effects.high_watermark_moved
+            && self.high_watermark() == 0
+            && leadership.state().replicas.len() > 1;
+        self.high_watermark.store(high_watermark, Ordering::Release);
+        drop(leadership);
+        if has_first_commit {
+            // Only the checkpoint distinguishes a removed log from one that never had records.
+            self.background.request_high_watermark_checkpoint();
+        }
+        if effects.high_watermark_moved || effects.low_watermark_may_have_moved {
+            self.waiters.wake_all();
+        }
+        if effects.high_watermark_moved {
+            self.reader.forget_replicated_txns(high_watermark);
+            self.background.request_checkpoint();
+            self.queue_for_cleanup();
+        }
+        if effects.proposed {
+            self.background.isr_proposals.insert(self.key());
+        }
+    }
+
+    /// Applies the partition's registration. The new role also applies after a fault: the first
+    /// append then stores the leader epoch.
+    pub(in crate::replica) fn set_leader_and_isr(
+        &self,
+        new: LeaderAndIsr,
+        brokers: &Brokers,
+    ) -> Result<(), Fault> {
+        // The log stays locked for both changes, so that appends see one leader epoch everywhere.
+        let mut log = self.log.lock();
+        let end = log.log_end_offset();
+        let started = match new.leader == self.local_node && !self.is_offline() {
+            true => {
+                log.accept_gap();
+                log.start_leader_epoch(new.leader_epoch, end)
+            }
+            false => Ok(()),
+        };
+        self.handle_event(|it, end| it.apply_metadata(new, brokers, end, clock::now()));
+        drop(log);
+        if self.leadership().has_followers() {
+            self.background.has_followers.notify_one();
+        }
+        if self.visible_end_offset() < self.reader.log_end_offset() {
+            // Records that were recovered after a crash are flushed now, because no produce request
+            // will.
+            self.flush_in_background();
+        }
+        self.wake_all();
+        started
+    }
+
+    /// Marks the partition as removed from this node. All waiting and later requests are refused.
+    pub(crate) fn mark_removed(&self, removal: Removal) {
+        // Only the first reason counts.
+        let _ = self.removal.set(removal);
+        self.wake_all();
+    }
+
+    pub(crate) fn is_removed(&self) -> bool {
+        self.removal.get().is_some()
+    }
+
+    /// Marks the partition as offline and closes its files, so that a failed disk can be unmounted.
+    pub(crate) fn mark_offline(&self) {
+        self.is_offline.store(true, Ordering::Release);
+        self.wake_all();
+        self.reader.close_files();
+    }
+
+    /// Whether the partition is offline because its log directory failed.
+    pub(crate) fn is_offline(&self) -> bool {
+        self.is_offline.load(Ordering::Acquire)
+    }
+
+    /// Fails if the replica is offline or removed.
+    pub(in crate::replica) fn check_online(&self) -> Result<(), PartitionFault> {
+        match self.removal.get() {
+            Some(Removal::TopicDeleted) => Err(PartitionFault::Deleted),
+            Some(Removal::Reassigned) => Err(PartitionFault::NoReplica),
+            None if self.is_offline() => Err(PartitionFault::Offline),
+            None => Ok(()),
+        }
+    }
+
+    /// Fails if this node is not the leader in the expected epoch; -1 matches any epoch.
+    pub(crate) fn check_leader(
+        &self,
+        expected_epoch: i32,
+    ) -> Result<Arc<LeaderAndIsr>, PartitionFault> {
+        let role = self.check_leader_epoch(expected_epoch)?;
+        if role.leader == self.local_node {
+            Ok(role)
+        } else {
+            Err(PartitionFault::NotLeader)
+        }
+    }
+
+    /// Fails if the replica is offline or removed, or its epoch is not the expected one; -1 matches
+    /// any.
+    pub(crate) fn check_leader_epoch(
+        &self,
+        expected_epoch: i32,
+    ) -> Result<Arc<LeaderAndIsr>, PartitionFault> {
+        self.check_online()?;
+        let role = self.leader_and_isr();
+        match expected_epoch {
+            epoch if epoch < 0 || epoch == role.leader_epoch.0 => Ok(role),
+            epoch if epoch < role.leader_epoch.0 => Err(PartitionFault::FencedLeaderEpoch),
+            _ => Err(PartitionFault::UnknownLeaderEpoch),
+        }
+    }
+
+    /// Appends a producer's batch, unless too few replicas are in sync for acks=all.
+    ///
+    /// The batch is validated without a lock. Small uncompressed batches are written on the current
+    /// thread if the log is not locked, all others on the blocking pool.
+    pub(crate) async fn append(
+        self: &Arc<Self>,
+        records: Bytes,
+        is_compressed: bool,
+        verification: TransactionVerification,
+        requires_min_isr: bool,
+    ) -> Result<LogAppendInfo, NotAppended> {
+        let role = self.check_leader(-1)?;
+        self.append_as_leader(
+            role,
+            records,
+            is_compressed,
+            AppendOrigin::Client,
+            verification,
+            requires_min_isr,
+        )
+        .await
+    }
+
+    /// Appends a batch of a coordinator, if this node is still the leader in `epoch` and enough
+    /// replicas are in sync. Returns the offset after the batch.
+    pub(crate) async fn append_coordinator_records(
+        self: &Arc<Self>,
+        epoch: LeaderEpoch,
+        records: Bytes,
+        verification: TransactionVerification,
+    ) -> Result<i64, NotAppended> {
+        let role = self.check_leader(epoch.0)?;
+        self.append_as_leader(
+            role,
+            records,
+            false,
+            AppendOrigin::Coordinator,
+            verification,
+            true,
+        )
+        .await
+        .map(|appended| appended.last_offset + 1)
+    }
+
+    /// Appends a batch of a coordinator like `append_coordinator_records`, but returns `None` if
+    /// that has to wait.
+    pub(crate) fn try_append_coordinator_records(
+        &self,
+        epoch: LeaderEpoch,
+        records: &Bytes,
+        verification: TransactionVerification,
+    ) -> Option<Result<(), NotAppended>> {
+        let role = match self.check_leader(epoch.0) {
+            Ok(role) => role,
+            Err(fault) => return Some(Err(fault.into())),
+        };
+        if !role.has_min_isr() {
+            return Some(Err(PartitionFault::NotEnoughReplicas.into()));
+        }
+        if records.len() > INLINE_BYTES {
+            return None;
+        }
+        let log = self.try_lock_log()?;
+        let appended = self
+            .validate_batch(records, AppendOrigin::Coordinator)
+            .and_then(|checked| {
+                self.append_locked(log, checked, AppendOrigin::Coordinator, verification, &role)
+            });
+        Some(appended.map(|_| ()))
+    }
+
+    /// Locks the log if an append need not wait for the lock or the first sync of its directory.
+    pub(in crate::replica) fn try_lock_log(&self) -> Option<MutexGuard<'_, Log>> {
+        self.log.try_lock().filter(|log| log.is_prepared())
+    }
+
+    async fn append_as_leader(
+        self: &Arc<Self>,
+        role: Arc<LeaderAndIsr>,
+        records: Bytes,
+        is_compressed: bool,
+        origin: AppendOrigin,
+        verification: TransactionVerification,
+        requires_min_isr: bool,
+    ) -> Result<LogAppendInfo, NotAppended> {
+        if requires_min_isr && !role.has_min_isr() {
+            return Err(PartitionFault::NotEnoughReplicas.into());
+        }
+        let limit = match is_compressed {
+            true => INLINE_COMPRESSED_BYTES,
+            false => INLINE_BYTES,
+        };
+        let mut checked = None;
+        if records.len() <= limit {
+            let batch = self.validate_batch(&records, origin)?;
+            if let Some(log) = self.try_lock_log() {
+                return self.append_locked(log, batch, origin, verification, &role);
+            }
+            checked = Some(batch);
+        }
+        let this = self.clone();
+        let work = move || {
+            let batch = match checked {
+                Some(batch) => batch,
+                None => this.validate_batch(&records, origin)?,
+            };
+            this.append_locked(this.log.lock(), batch, origin, verification, &role)
+        };
+        let appended = tasks::spawn_blocking(work).await;
+        appended.unwrap_or_else(|_| Err(PartitionFault::Panicked.into()))
+    }
+
+    fn validate_batch(
+        &self,
+        records: &Bytes,
+        origin: AppendOrigin,
+    ) -> Result<ValidatedBatch, NotAppended> {
+        let rules = ValidationContext {
+            config: &self.reader.config(),
+            origin,
+            partition: &self.name,
+            now_ms: clock::wall_ms(),
+            log_start_offset: self.reader.log_start_offset(),
+        };
+        validator::validate_batch(records, &rules).map_err(|no| NotAppended::Rejected(Box::new(no)))
+    }
+
+    fn append_locked(
+        &self,
+        mut log: MutexGuard<'_, Log>,
+        batch: ValidatedBatch,
+        origin: AppendOrigin,
+        verification: TransactionVerification,
+        role: &LeaderAndIsr,
+    ) -> Result<LogAppendInfo, NotAppended> {
+        // The leader may have changed while this append waited for the lock.
+        if self.leadership().state().leader_epoch != role.leader_epoch || self.is_removed() {
+            return Err(PartitionFault::NotLeader.into());
+        }
+        let context = AppendContext {
+            origin,
+            leader_epoch: role.leader_epoch,
+            now_ms: clock::wall_ms(),
+            verification,
+        };
+        let has_producer = batch.header.has_producer_id();
+        let appended = log.append_validated(batch, context);
+        drop(log);
+        if has_producer {
+            self.schedule_producer_expiry();
+        }
+        match appended {
+            Ok(appended) => {
+                self.after_append(&appended);
+                Ok(appended)
+            }
+            Err(AppendError::Rejected(rejection)) => Err(NotAppended::Rejected(rejection)),
+            Err(AppendError::Fault(fault)) => Err(self.write_failed(fault).into()),
+        }
+    }
+
+    /// Deletes the leader's records before `offset`, or all committed records if it is -1. Returns
+    /// the offset that this stands for.
+    pub(crate) async fn delete_records(
+        self: &Arc<Self>,
+        offset: i64,
+    ) -> Result<i64, PartitionFault> {
+        let this = self.clone();
+        let work = tasks::spawn_blocking(move || this.delete_records_locked(offset));
+        work.await.unwrap_or(Err(PartitionFault::Panicked))
+    }
+
+    fn delete_records_locked(&self, offset: i64) -> Result<i64, PartitionFault> {
+        let log = self.log.lock();
+        self.check_leader(-1)?;
+        let high_watermark = self.high_watermark();
+        let offset = if offset == -1 { high_watermark } else { offset };
+        if !(0..=high_watermark).contains(&offset) {
+            return Err(PartitionFault::OffsetOutOfRange);
+        }
+        self.raise_log_start(log, offset).map(|()| offset)
+    }
+
+    /// Raises the log start offset and deletes the segments below it. Blocks on disk I/O.
+    pub(in crate::replica) fn raise_log_start(
+        &self,
+        mut log: MutexGuard<'_, Log>,
+        offset: i64,
+    ) -> Result<(), PartitionFault> {
+        let failed = |fault| self.write_failed(fault);
+        if !log.advance_log_start_offset(offset).map_err(failed)? {
+            return Ok(());
+        }
+        let deleted_files = log.delete_segments_below(offset).map_err(failed)?;
+        drop(log);
+        self.background.request_checkpoint();
+        if !deleted_files.is_empty() {
+            self.delete_files_later(deleted_files);
+        }
+        self.wake_all();
+        Ok(())
+    }
+
+    /// Reports a failed write and returns the fault for the caller.
+    pub(in crate::replica) fn write_failed(&self, fault: Fault) -> PartitionFault {
+        self.report_fault(&fault);
+        if fault.is_disk_full() {
+            let (node, state) = (self.local_node, self.leader_and_isr());
+            let is_all_committed = self.high_watermark() == self.reader.log_end_offset();
+            let withdraws =
+                self.withdrawal
+                    .lock()
+                    .disk_full(node, &state, is_all_committed, clock::now());
+            if withdraws {
+                self.background.dir_assignments.insert(self.key());
+            }
+        }
+        PartitionFault::write(fault)
+    }
+
+    /// Reports a fault of the log, unless the partition was removed and its files may be missing.
+    pub(in crate::replica) fn report_fault(&self, fault: &Fault) {
+        if !self.is_removed() {
+            self.background.report_fault(&self.name, fault);
+        }
+    }
+
+    pub(in crate::replica) fn after_append(&self, appended: &LogAppendInfo) {
+        if appended.flush_deadline != FlushDeadline::NoDeadline {
+            self.schedule_required_flush(appended);
+        }
+        if appended.is_duplicate {
+            return;
+        }
+        self.background.request_checkpoint();
+        if appended.rolled {
+            self.background.request_flush(&self.name);
+        }
+        self.handle_event(Leadership::appended);
+        self.log_end_waiters.wake_all();
+    }
+
+    /// Finds the file range with the requested records, on the blocking pool if the disk is needed.
+    pub(crate) async fn locate_records(
+        &self,
+        range: ReadRange,
+    ) -> Result<LookupResult, PartitionFault> {
+        if let Some(located) = self.reader.locate_in_memory(&range) {
+            return Ok(located);
+        }
+        // Indexes and headers are mostly in the page cache: a lookup is cheaper than another
+        // thread.
+        if let Ok(located) = disk::with_nonblocking_reads(|| self.reader.locate(&range)) {
+            return Ok(located);
+        }
+        let reader = self.reader.clone();
+        self.run_blocking_read(move || reader.locate(&range)).await
+    }
+
+    /// The aborted transactions that a `read_committed` consumer of `slice` must filter out.
+    pub(crate) async fn aborted_transactions(
+        &self,
+        offset: i64,
+        slice: &LogSlice,
+    ) -> Result<Vec<AbortedTxn>, PartitionFault> {
+        if let Some(none) = self.reader.aborted_transactions_in_memory(slice) {
+            return Ok(none);
+        }
+        if let Ok(found) =
+            disk::with_nonblocking_reads(|| self.reader.aborted_transactions(offset, slice))
+        {
+            return Ok(found);
+        }
+        let (reader, slice) = (self.reader.clone(), slice.clone());
+        self.run_blocking_read(move || reader.aborted_transactions(offset, &slice))
+            .await
+    }
+
+    /// Reads whole batches, up to `max_bytes` unless the first one is larger. Blocks on disk I/O.
+    pub(crate) fn read_batches(&self, offset: i64, max_bytes: usize) -> Result<Bytes, Fault> {
+        let range = ReadRange::new(offset..self.reader.log_end_offset(), max_bytes);
+        let LookupResult::Slice(slice) = self.reader.locate(&range)? else {
+            return Ok(Bytes::new());
+        };
+        Ok(slice.read().with_path(self.dir().path())?.into())
+    }
+
+    /// Reads files on the blocking pool. A disk error takes the partition offline, but corrupt or
+    /// missing files only fail the requests that need them.
+    pub(crate) async fn run_blocking_read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> Result<T, Fault> + Send + 'static,
+    ) -> Result<T, PartitionFault> {
+        match tasks::spawn_blocking(read).await {
+            Ok(Ok(found)) => Ok(found),
+            Ok(Err(fault)) => {
+                self.report_read_fault(&fault);
+                Err(PartitionFault::read(fault))
+            }
+            Err(_) => Err(PartitionFault::Panicked),
+        }
+    }
+
+    fn report_read_fault(&self, fault: &Fault) {
+        match fault.is_not_found() {
+            true => self.background.report_missing_file(&self.name, fault),
+            false => self.report_fault(fault),
+        }
+    }
+
+    /// Runs `work` while holding the lock of the log, possibly blocking on disk I/O.
+    pub(crate) fn with_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> T {
+        work(&mut self.log.lock())
+    }
+}

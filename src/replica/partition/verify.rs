@@ -1,0 +1,35 @@
+//! The part of a partition in the verification of a transaction (KIP-890): it hands out a guard
+//! before the coordinator is asked. A marker that arrives meanwhile makes the guard invalid.
+
+use std::sync::Arc;
+
+use super::partition::Partition;
+use crate::log::log::Log;
+use crate::log::producers::{TransactionalWrite, VerificationGuard};
+use crate::os::{clock, tasks};
+use crate::replica::fault::PartitionFault;
+
+impl Partition {
+    /// Returns `None` if the transaction already has records here, and so needs no verification.
+    pub(crate) async fn begin_verification(
+        self: &Arc<Self>,
+        write: TransactionalWrite,
+        bumps_epoch: bool,
+    ) -> Result<Option<VerificationGuard>, PartitionFault> {
+        self.check_leader(-1)?;
+        let begin =
+            move |log: &mut Log| log.begin_verification(write, bumps_epoch, clock::wall_ms());
+        let begun = self.log.try_lock().map(|mut log| begin(&mut log));
+        let guard = match begun {
+            Some(guard) => guard,
+            None => {
+                let this = self.clone();
+                let begun = tasks::spawn_blocking(move || this.with_log(begin)).await;
+                begun.map_err(|_| PartitionFault::Panicked)?
+            }
+        };
+        // A verification that no batch follows expires like a producer.
+        self.schedule_producer_expiry();
+        Ok(guard)
+    }
+}

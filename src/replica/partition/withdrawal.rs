@@ -1,0 +1,101 @@
+//! Takes a replica that cannot write out of the ISR at once, although its log directory stays online.
+//! Otherwise a leader with a full disk would keep its partition unwritable, and a follower would
+//! delay every commit for `replica.lag.time.max.ms`.
+//!
+//! The replica reports its directory as lost (KIP-858), upon which the controller removes it from
+//! the ISR and elects another leader. When the metadata shows that, the replica reports its real
+//! directory again, and returns to the ISR like any follower.
+
+use std::time::{Duration, Instant};
+
+use super::isr::LeaderAndIsr;
+use crate::base::NodeId;
+
+/// The shortest time between two withdrawals as the leader. If all disks are full, each failed
+/// append would cause an election otherwise.
+const HANDOVER_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Whether a replica has to be reported as lost.
+#[derive(Debug, Default)]
+pub(in crate::replica) struct Withdrawal {
+    is_requested: bool,
+    /// Whether the files of the log are missing, which lasts until a restart.
+    is_permanent: bool,
+    next_handover: Option<Instant>,
+}
+
+impl Withdrawal {
+    /// Handles a write that failed on a full disk. Returns whether the replica withdraws.
+    pub(super) fn disk_full(
+        &mut self,
+        node: NodeId,
+        state: &LeaderAndIsr,
+        is_all_committed: bool,
+        now: Instant,
+    ) -> bool {
+        if state.leader != node {
+            self.is_requested = state.isr.contains(&node);
+        } else if state.isr.len() > state.required_in_sync()
+            // Followers that lack records may withdraw as well, which would leave no leader.
+            && is_all_committed
+            && self.next_handover.is_none_or(|at| at <= now)
+        {
+            (self.is_requested, self.next_handover) = (true, Some(now + HANDOVER_INTERVAL));
+        }
+        self.is_requested
+    }
+
+    pub(in crate::replica) fn files_missing(&mut self, state: &LeaderAndIsr) {
+        self.is_permanent = state.replicas.len() > 1;
+    }
+
+    /// Drops a request that was based on an earlier leader or ISR.
+    pub(in crate::replica) fn registration_changed(&mut self) {
+        self.is_requested = false;
+    }
+
+    pub(in crate::replica) fn is_active(&self) -> bool {
+        self.is_requested || self.is_permanent
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::os::clock;
+
+    /// Node 1 leads, and two of three replicas must be in sync.
+    fn state(isr: &[i32]) -> LeaderAndIsr {
+        let mut state = LeaderAndIsr::unknown();
+        (state.leader, state.limits.min_in_sync) = (NodeId(1), 2);
+        state.replicas = [1, 2, 3].map(NodeId).into();
+        state.isr = isr.iter().copied().map(NodeId).collect();
+        state
+    }
+
+    #[test]
+    fn a_leader_withdraws_only_if_the_others_can_continue() {
+        let withdraws = |node, isr: &[i32], is_all_committed| {
+            Withdrawal::default().disk_full(
+                NodeId(node),
+                &state(isr),
+                is_all_committed,
+                clock::now(),
+            )
+        };
+        assert!(withdraws(1, &[1, 2, 3], true));
+        assert!(!withdraws(1, &[1, 2, 3], false));
+        assert!(!withdraws(1, &[1, 2], true));
+        assert!(withdraws(2, &[1, 2], false));
+        assert!(!withdraws(3, &[1, 2], true));
+    }
+
+    #[test]
+    fn a_leader_that_is_elected_again_stays_for_a_while() {
+        let (mut it, state, now) = (Withdrawal::default(), state(&[1, 2, 3]), clock::now());
+        assert!(it.disk_full(NodeId(1), &state, true, now));
+        it.registration_changed();
+        assert!(!it.disk_full(NodeId(1), &state, true, now));
+        assert!(it.disk_full(NodeId(1), &state, true, now + HANDOVER_INTERVAL));
+    }
+}

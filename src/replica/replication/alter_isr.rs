@@ -1,0 +1,127 @@
+//! Finds followers that lag, and sends the proposed ISR changes of all partitions to the controller,
+//! with one AlterPartition request at a time (AlterPartitionManager).
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tracing::{debug, info, warn};
+
+use super::fetch_state::Backoff;
+use crate::client::ControllerChannel;
+use crate::os::clock;
+use crate::protocol::alter_partition::{self, IsrDecision, IsrProposal};
+use crate::replica::changed_partitions::PartitionKey;
+use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::config::duration_from_ms;
+
+/// How long a request may take before it is sent again with the current proposals.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// The longest delay after a request that was not accepted completely.
+const RETRY_DELAY_MAX: Duration = Duration::from_millis(500);
+/// The most partitions in a request, whose records the controller writes as one batch.
+const PROPOSALS_MAX: usize = 5000;
+
+impl ReplicaManager {
+    /// Checks all followers twice in `replica.lag.time.max.ms`, while there are any.
+    pub(super) async fn check_lag_periodically(&self) {
+        let lag_max_ms = self.options.startup_config().replica_lag_time_max_ms;
+        let interval = duration_from_ms((lag_max_ms / 2).max(1));
+        loop {
+            self.background.has_followers.notified().await;
+            clock::sleep(interval).await;
+            let mut led = self.partitions();
+            led.retain(|it| !it.is_offline() && it.leadership().has_followers());
+            led.sort_unstable_by_key(|it| it.key());
+            let now = clock::now();
+            for partition in &led {
+                partition.handle_event(|it, end| it.check_lag(end, now));
+            }
+            if !led.is_empty() {
+                self.background.has_followers.notify_one();
+            }
+        }
+    }
+
+    pub(super) async fn send_isr_proposals(
+        &self,
+        broker_epoch: i64,
+        controller: ControllerChannel,
+    ) {
+        let mut backoff = Backoff::default();
+        loop {
+            let proposals = self.next_proposals().await;
+            let request = alter_partition::request(self.node, broker_epoch, &proposals);
+            let response = Box::pin(controller.call(&request, REQUEST_TIMEOUT)).await;
+            let mut decisions = match response.as_ref().map(alter_partition::decisions) {
+                Ok(Ok(decisions)) => decisions,
+                Ok(Err(code)) => {
+                    if backoff.has_become_lasting() {
+                        warn!(%code, "the controller refuses changes of in-sync replicas, retrying");
+                    }
+                    BTreeMap::new()
+                }
+                Err(error) => {
+                    warn!(%error, "cannot send changes of in-sync replicas to the controller, retrying");
+                    BTreeMap::new()
+                }
+            };
+            let mut is_accepted = true;
+            for (key, proposal) in proposals {
+                let decision = decisions.remove(&key);
+                is_accepted &= matches!(decision, Some(IsrDecision::Accepted { .. }));
+                match decision {
+                    Some(decision) => self.apply_decision(key, &proposal, decision),
+                    None => self.background.isr_proposals.insert(key),
+                }
+            }
+            match is_accepted {
+                true => backoff = Backoff::default(),
+                false => clock::sleep(backoff.next_delay(RETRY_DELAY_MAX)).await,
+            }
+        }
+    }
+
+    /// Waits for proposals and takes them from the queue.
+    async fn next_proposals(&self) -> BTreeMap<PartitionKey, IsrProposal> {
+        let queue = &self.background.isr_proposals;
+        let mut proposals = BTreeMap::new();
+        while proposals.is_empty() {
+            queue.wait_until_not_empty().await;
+            proposals.extend(queue.take_all().into_iter().filter_map(|key| {
+                let partition = self.partition(key.0, key.1)?;
+                Some((key, partition.leadership().proposal()?.clone()))
+            }));
+        }
+        while proposals.len() > PROPOSALS_MAX
+            && let Some((key, _)) = proposals.pop_last()
+        {
+            queue.insert(key);
+        }
+        proposals
+    }
+
+    fn apply_decision(&self, key: PartitionKey, proposal: &IsrProposal, decision: IsrDecision) {
+        let Some(partition) = self.partition(key.0, key.1) else {
+            return;
+        };
+        let (name, changes) = (&partition.name, &self.isr_changes);
+        let isr: Vec<_> = proposal.members.iter().map(|(id, _)| id.0).collect();
+        let counter = match decision {
+            IsrDecision::Accepted { .. } if proposal.is_expansion => {
+                info!(partition = %name, ?isr, "added followers to the in-sync replicas");
+                &changes.expansions
+            }
+            IsrDecision::Accepted { .. } => {
+                info!(partition = %name, ?isr, "removed lagging followers from the in-sync replicas");
+                &changes.shrinks
+            }
+            IsrDecision::Ineligible | IsrDecision::Outdated => {
+                debug!(partition = %name, ?isr, ?decision, "the controller refused in-sync replicas");
+                &changes.failures
+            }
+        };
+        counter.fetch_add(1, Ordering::Relaxed);
+        partition.handle_event(|it, end| it.isr_decided(proposal, decision, end, clock::now()));
+    }
+}

@@ -1,0 +1,383 @@
+//! The task that copies partitions from one leader, with one request at a time
+//! (ReplicaFetcherThread).
+//!
+//! A leader holds a fetch until it has records. If a partition is added meanwhile, the fetcher
+//! abandons the request and its connection, because producers of that partition are waiting. Only
+//! waits for the leader are cancelled, never an operation on a log.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use kafka_protocol::protocol::Request;
+use tokio::sync::watch;
+use tracing::{debug, warn};
+
+use super::fetch_state::{Backoff, FetchState, Truncation};
+use super::follower_append::run_blocking;
+use crate::base::{LeaderEpoch, NodeId};
+use crate::client::{Connection, NodeConnector};
+use crate::metadata::version::MetadataVersion;
+use crate::os::clock;
+use crate::protocol::follower_fetch::{self, Fetched, FollowerPosition, FollowerSession};
+use crate::replica::changed_partitions::PartitionKey;
+use crate::replica::fault::FollowerFault;
+use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::Partition;
+use crate::replica::partition::config::FetcherConfig;
+
+/// How long a new partition waits for the current response. A busy leader responds in this time,
+/// which saves a new connection.
+const ABANDON_DELAY: Duration = Duration::from_millis(1);
+
+/// A leader that refuses all partitions for this long gets a new connection. The present one may
+/// lead to another broker, which had the leader's address when it was opened.
+const RECONNECT_AFTER_REFUSALS: Duration = Duration::from_secs(1);
+
+/// The number of partitions that wait for the disk at once. After a change of leader, each of them
+/// syncs its leader epochs.
+const CONCURRENT_WRITES_MAX: usize = 16;
+
+/// The process of a leader, and the number of a fetcher among those for it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FetcherId {
+    pub(super) leader: NodeId,
+    pub(super) broker_epoch: i64,
+    pub(super) host: String,
+    pub(super) port: u16,
+    pub(super) index: u32,
+}
+
+/// Partitions, each with the leader epoch in which it is followed.
+pub(super) type AssignedPartitions = BTreeMap<PartitionKey, (Arc<Partition>, LeaderEpoch)>;
+
+/// The work of a fetcher, which ends when the sender of its assignments is dropped.
+pub(super) struct Assignment {
+    pub(super) partitions: AssignedPartitions,
+    pub(super) metadata_version: MetadataVersion,
+}
+
+/// Copies partitions from one leader.
+pub(super) struct Fetcher {
+    id: FetcherId,
+    manager: Arc<ReplicaManager>,
+    config: FetcherConfig,
+    connector: NodeConnector,
+    assignment: watch::Receiver<Assignment>,
+    metadata_version: MetadataVersion,
+    partitions: BTreeMap<PartitionKey, Followed>,
+    connection: Option<Connection>,
+    session: FollowerSession,
+    /// The delays after requests that failed as a whole.
+    backoff: Backoff,
+    /// Since when the connection has served no partition.
+    refused_since: Option<Instant>,
+}
+
+struct Followed {
+    partition: Arc<Partition>,
+    position: FollowerPosition,
+    /// The records from this offset on were fetched in the current leader epoch.
+    first_fetched_offset: i64,
+    state: FetchState,
+}
+
+impl Followed {
+    fn is(&self, (partition, epoch): &(Arc<Partition>, LeaderEpoch)) -> bool {
+        Arc::ptr_eq(&self.partition, partition) && self.position.leader_epoch == *epoch
+    }
+}
+
+impl Fetcher {
+    pub(super) fn new(
+        id: FetcherId,
+        mut assignment: watch::Receiver<Assignment>,
+        config: FetcherConfig,
+        connector: NodeConnector,
+        manager: Arc<ReplicaManager>,
+    ) -> Self {
+        assignment.mark_changed();
+        Self {
+            id,
+            manager,
+            config,
+            connector,
+            assignment,
+            metadata_version: MetadataVersion::OLDEST,
+            partitions: BTreeMap::new(),
+            connection: None,
+            session: FollowerSession::default(),
+            backoff: Backoff::default(),
+            refused_since: None,
+        }
+    }
+
+    pub(super) async fn run(mut self) {
+        while let Ok(has_changed) = self.assignment.has_changed() {
+            if has_changed {
+                self.apply_assignment().await;
+            }
+            let (now, mut wait_max) = (clock::now(), Duration::MAX);
+            let mut positions = Vec::with_capacity(self.partitions.len());
+            for (key, it) in &mut self.partitions {
+                if !it.partition.is_offline() && it.state.join_request(&mut wait_max, now) {
+                    positions.push((*key, it.position));
+                }
+            }
+            if positions.is_empty() {
+                self.pause(wait_max).await;
+            } else if let Some(results) = self.fetch(positions, wait_max).await {
+                let is_refusal = results.values().any(|it| matches!(it, Fetched::Refused(_)));
+                self.apply_results(results).await;
+                self.reconnect_if_refused(is_refusal);
+            }
+        }
+    }
+
+    fn reconnect_if_refused(&mut self, is_refusal: bool) {
+        let is_served = |it: &Followed| matches!(it.state, FetchState::Fetching);
+        if !is_refusal || self.partitions.values().any(is_served) {
+            self.refused_since = None;
+            return;
+        }
+        let now = clock::now();
+        if now - *self.refused_since.get_or_insert(now) >= RECONNECT_AFTER_REFUSALS {
+            (self.connection, self.refused_since) = (None, None);
+            self.session.reset();
+        }
+    }
+
+    async fn apply_assignment(&mut self) {
+        let assigned = {
+            let assignment = self.assignment.borrow_and_update();
+            self.metadata_version = assignment.metadata_version;
+            assignment.partitions.clone()
+        };
+        self.partitions
+            .retain(|key, it| assigned.get(key).is_some_and(|assigned| it.is(assigned)));
+        for (key, (partition, epoch)) in assigned {
+            if self.partitions.contains_key(&key) {
+                continue;
+            }
+            // The session may count a high watermark as sent that was ignored for its old epoch.
+            self.session.reset();
+            self.backoff = Backoff::default();
+            let Some(position) = partition.follower_position(epoch) else {
+                continue;
+            };
+            let (committed, gap) = (
+                partition.high_watermark(),
+                partition.reader().unverified_gap(),
+            );
+            let truncation = Truncation::before_first_fetch(&position, committed, gap);
+            let followed = Followed {
+                partition,
+                position,
+                first_fetched_offset: position.log_end_offset,
+                state: FetchState::new(),
+            };
+            self.partitions.insert(key, followed);
+            if truncation.is_some() {
+                self.truncate(key, truncation).await;
+            }
+        }
+    }
+
+    /// Waits for `duration` or a new assignment.
+    async fn pause(&mut self, duration: Duration) {
+        tokio::select! {
+            biased;
+            _ = self.assignment.changed() => self.assignment.mark_changed(),
+            () = clock::sleep(duration) => {}
+        }
+    }
+
+    async fn fetch(
+        &mut self,
+        positions: Vec<(PartitionKey, FollowerPosition)>,
+        wait_max: Duration,
+    ) -> Option<BTreeMap<PartitionKey, Fetched>> {
+        let version = self.metadata_version.fetch_version();
+        let wait_ms = wait_max
+            .min(self.config.wait_max)
+            .as_micros()
+            .div_ceil(1000);
+        let request = self.session.request(positions, version, &self.config.fetch);
+        let request = request.with_max_wait_ms(wait_ms.try_into().unwrap_or(i32::MAX));
+        let response = self.call(&request, version, wait_ms > 0).await?;
+        match self.session.read_response(response) {
+            Ok(results) => {
+                self.backoff = Backoff::default();
+                Some(results)
+            }
+            Err(code) => {
+                self.pause_after_failure(code).await;
+                None
+            }
+        }
+    }
+
+    /// Sends a request to the leader. Returns `None` if it has failed or was abandoned.
+    async fn call<R: Request>(
+        &mut self,
+        request: &R,
+        version: i16,
+        is_held: bool,
+    ) -> Option<R::Response> {
+        let (id, config, connector) = (&self.id, &self.config, &self.connector);
+        let connection = &mut self.connection;
+        let exchange = async {
+            let connection = match connection {
+                Some(connection) => connection,
+                None => {
+                    let client = format!("broker-{}-fetcher-{}", config.fetch.follower, id.index);
+                    let opened = connector.connect(&id.host, id.port, &client, config.timeout);
+                    connection.insert(opened.await?)
+                }
+            };
+            connection.call_up_to(request, version).await
+        };
+        let failure = tokio::select! {
+            biased;
+            response = exchange => match response {
+                Ok(response) => return Some(response),
+                Err(error) => Some(error),
+            },
+            () = until_abandoned(self.assignment.clone(), &self.partitions, is_held) => None,
+        };
+        self.connection = None;
+        self.session.reset();
+        self.pause_after_failure(failure?).await;
+        None
+    }
+
+    async fn pause_after_failure(&mut self, cause: impl Display) {
+        let (leader, delay) = (
+            self.id.leader,
+            self.backoff.next_delay(self.config.backoff_max),
+        );
+        match self.backoff.has_become_lasting() {
+            true => warn!(%leader, %cause, "cannot fetch from a leader, retrying"),
+            false => debug!(%leader, %cause, "a request to a leader failed"),
+        }
+        self.pause(delay).await;
+    }
+
+    async fn apply_results(&mut self, results: BTreeMap<PartitionKey, Fetched>) {
+        let mut writes = FuturesUnordered::new();
+        let mut out_of_range = Vec::new();
+        for (key, fetched) in results {
+            let followed = &self.partitions[&key];
+            let (partition, position) = (followed.partition.clone(), followed.position);
+            let first_fetched = followed.first_fetched_offset;
+            if let Fetched::Records(records) = &fetched
+                && partition
+                    .misses_marker(&position, first_fetched, &records.batches)
+                    .await
+            {
+                self.truncate(key, Some(Truncation::AfterMissedMarker))
+                    .await;
+                continue;
+            }
+            match fetched {
+                Fetched::Records(records) => {
+                    writes.push(
+                        async move { (key, partition.store_fetched(position, records).await) },
+                    );
+                }
+                Fetched::Diverging { epoch, end_offset } => {
+                    let own_end = partition.reader().end_offset_of_epoch(epoch);
+                    let truncation = Truncation::after_divergence(&position, own_end, end_offset);
+                    self.truncate(key, truncation).await;
+                }
+                Fetched::OutOfRange => out_of_range.push(key),
+                Fetched::Refused(code) => self.record_result(key, Err(code)),
+            }
+            if writes.len() == CONCURRENT_WRITES_MAX
+                && let Some((key, stored)) = writes.next().await
+            {
+                self.record_result(key, stored);
+            }
+        }
+        while let Some((key, stored)) = writes.next().await {
+            self.record_result(key, stored);
+        }
+        for key in out_of_range {
+            if Box::pin(self.move_into_range(key)).await.is_none() {
+                return;
+            }
+        }
+        for followed in self.partitions.values_mut() {
+            followed.state.finish_request();
+        }
+    }
+
+    /// Moves the end of a log into the leader's log. Returns `None` if the leader did not respond.
+    async fn move_into_range(&mut self, key: PartitionKey) -> Option<()> {
+        let followed = &self.partitions[&key];
+        let (name, position) = (&followed.partition.name, followed.position);
+        let [start, end] =
+            follower_fetch::log_range_requests(self.manager.node, name, position.leader_epoch);
+        let version = self.metadata_version.list_offsets_version();
+        let responses = [
+            self.call(&start, version, false).await?,
+            self.call(&end, version, false).await?,
+        ];
+        let range = follower_fetch::log_range(&responses);
+        let truncation = range.and_then(|range| Truncation::into_range(&position, range));
+        self.truncate(key, truncation).await;
+        Some(())
+    }
+
+    async fn truncate(&mut self, key: PartitionKey, truncation: Option<Truncation>) {
+        let Some(truncation) = truncation else {
+            return self.record_result(key, Err(FollowerFault::NoCommonOffset));
+        };
+        let (followed, manager) = (&self.partitions[&key], self.manager.clone());
+        let (partition, position) = (followed.partition.clone(), followed.position);
+        let truncated = run_blocking(move || manager.truncate(&partition, &position, truncation));
+        let truncated = truncated.await;
+        self.record_result(key, truncated);
+    }
+
+    /// Reads the new position of a partition, and delays the partition after a failure.
+    fn record_result(&mut self, key: PartitionKey, result: Result<(), impl Display>) {
+        let Some(it) = self.partitions.get_mut(&key) else {
+            return;
+        };
+        let Some(position) = it.partition.follower_position(it.position.leader_epoch) else {
+            self.partitions.remove(&key);
+            return;
+        };
+        it.position = position;
+        it.first_fetched_offset = it.first_fetched_offset.min(position.log_end_offset);
+        let Err(cause) = result else { return };
+        let (partition, leader) = (&it.partition.name, self.id.leader);
+        match it.state.fail(self.config.backoff_max, clock::now()) {
+            true => warn!(%partition, %leader, %cause, "cannot replicate a partition, retrying"),
+            false => debug!(%partition, %leader, %cause, "a fetch of a partition failed"),
+        }
+    }
+}
+
+/// Waits until no partition needs the current request, or a new partition would have to wait while
+/// the leader holds it.
+async fn until_abandoned(
+    mut assignment: watch::Receiver<Assignment>,
+    current: &BTreeMap<PartitionKey, Followed>,
+    is_held: bool,
+) {
+    while assignment.changed().await.is_ok() {
+        let (kept, all) = {
+            let assigned = &assignment.borrow().partitions;
+            let is_kept = |&(key, new): &(_, _)| current.get(key).is_some_and(|it| it.is(new));
+            (assigned.iter().filter(is_kept).count(), assigned.len())
+        };
+        if kept == 0 || (is_held && kept < all) {
+            return clock::sleep(ABANDON_DELAY).await;
+        }
+    }
+}

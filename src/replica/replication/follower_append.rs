@@ -1,0 +1,147 @@
+//! Stores what a follower has fetched: the batches as they are, then the high watermark and the log
+//! start offset of the leader (ReplicaFetcherThread.processPartitionData).
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use parking_lot::MutexGuard;
+
+use crate::base::LeaderEpoch;
+use crate::log::copied_batches::FollowerAppendError;
+use crate::log::log::Log;
+use crate::os::{clock, tasks};
+use crate::protocol::follower_fetch::{FetchedRecords, FollowerPosition};
+use crate::protocol::records::any_batch::{AnyBatch, AnyBatches};
+use crate::replica::fault::{FollowerFault, PartitionFault};
+use crate::replica::partition::{INLINE_BYTES, Partition};
+
+impl Partition {
+    /// The position from which this replica fetches from the leader in `leader_epoch`. `None` after
+    /// that epoch: the old leader must not count records of its successor as copies of its own.
+    pub(super) fn follower_position(&self, leader_epoch: LeaderEpoch) -> Option<FollowerPosition> {
+        let reader = self.reader();
+        let log_end_offset = reader.log_end_offset();
+        let position = FollowerPosition {
+            leader_epoch,
+            log_start_offset: reader.log_start_offset(),
+            log_end_offset,
+            // The newest epoch of a former leader may have no records.
+            last_epoch: reader.epoch_at(log_end_offset - 1),
+        };
+        self.leadership()
+            .is_following(leader_epoch)
+            .then_some(position)
+    }
+
+    /// Fails if the response to a fetch from `position` no longer applies to the locked log.
+    pub(super) fn check_position(
+        &self,
+        log: &Log,
+        position: &FollowerPosition,
+    ) -> Result<(), FollowerFault> {
+        self.check_online()?;
+        let is_following = self.leadership().is_following(position.leader_epoch);
+        match is_following && log.log_end_offset() == position.log_end_offset {
+            true => Ok(()),
+            false => Err(FollowerFault::Outdated),
+        }
+    }
+
+    /// Stores the response to a fetch from `position`.
+    pub(super) async fn store_fetched(
+        self: &Arc<Self>,
+        position: FollowerPosition,
+        fetched: FetchedRecords,
+    ) -> Result<(), FollowerFault> {
+        let epoch = position.leader_epoch;
+        self.leader_high_watermark
+            .store(fetched.high_watermark, Ordering::Relaxed);
+        if !fetched.batches.is_empty() {
+            self.append_fetched(position, fetched.batches).await?;
+            // The next fetch acknowledges these records.
+            let end = self.reader().log_end_offset();
+            self.flush_if_required(end).await?;
+        }
+        self.handle_event(|it, end| it.leader_committed(fetched.high_watermark, epoch, end));
+        let start = fetched.log_start_offset.min(self.high_watermark());
+        if start > self.reader().log_start_offset() {
+            let this = self.clone();
+            run_blocking(move || this.follow_log_start(start, epoch)).await?;
+        }
+        Ok(())
+    }
+
+    async fn append_fetched(
+        self: &Arc<Self>,
+        position: FollowerPosition,
+        batches: Bytes,
+    ) -> Result<(), FollowerFault> {
+        check_epochs(&batches, &position)?;
+        // The first batch of an epoch waits until the epoch is durable.
+        let continues_epoch = position.last_epoch == Some(position.leader_epoch);
+        if continues_epoch
+            && batches.len() <= INLINE_BYTES
+            && let Some(log) = self.try_lock_log()
+        {
+            return self.append_fetched_locked(log, &position, &batches);
+        }
+        let this = self.clone();
+        run_blocking(move || this.append_fetched_locked(this.log.lock(), &position, &batches)).await
+    }
+
+    fn append_fetched_locked(
+        &self,
+        mut log: MutexGuard<'_, Log>,
+        position: &FollowerPosition,
+        batches: &Bytes,
+    ) -> Result<(), FollowerFault> {
+        self.check_position(&log, position)?;
+        let appended = log.append_as_follower(batches, clock::wall_ms());
+        let has_producers = log.has_producers();
+        drop(log);
+        if has_producers {
+            self.schedule_producer_expiry();
+        }
+        if appended.is_err() && self.reader().log_end_offset() != position.log_end_offset {
+            // The batches before the failure may have closed a segment.
+            self.flush_in_background();
+        }
+        match appended {
+            Ok(Some(appended)) => {
+                self.after_append(&appended);
+                Ok(())
+            }
+            Ok(None) => Err(FollowerFault::IncompleteBatch),
+            Err(FollowerAppendError::Fault(fault)) => Err(self.write_failed(fault).into()),
+            Err(invalid) => Err(FollowerFault::Batch(invalid)),
+        }
+    }
+
+    fn follow_log_start(&self, offset: i64, epoch: LeaderEpoch) -> Result<(), FollowerFault> {
+        let log = self.log.lock();
+        self.check_leader_epoch(epoch.0)?;
+        Ok(self.raise_log_start(log, offset)?)
+    }
+}
+
+/// Checks the leader epochs, which the checksum of a batch does not cover. A newer epoch appears if
+/// the sender became a follower and rewrote its file while the response was sent (KAFKA-18723).
+fn check_epochs(batches: &[u8], position: &FollowerPosition) -> Result<(), FollowerFault> {
+    for batch in AnyBatches::new(batches).flatten() {
+        if let AnyBatch::Current(batch) = batch
+            && batch.header.partition_leader_epoch > position.leader_epoch.0
+        {
+            return Err(FollowerFault::NewerEpoch);
+        }
+    }
+    Ok(())
+}
+
+/// Runs an operation of a follower on the blocking pool.
+pub(super) async fn run_blocking(
+    work: impl FnOnce() -> Result<(), FollowerFault> + Send + 'static,
+) -> Result<(), FollowerFault> {
+    let done = tasks::spawn_blocking(work).await;
+    done.unwrap_or_else(|_| Err(PartitionFault::Panicked.into()))
+}

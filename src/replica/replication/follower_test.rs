@@ -1,0 +1,213 @@
+//! The log of a follower: late and invalid responses, and truncations with crashes and failures.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use super::fetch_state::Truncation;
+use crate::base::{LeaderEpoch, NodeId};
+use crate::log::testkit::batch;
+use crate::metadata::changes::Changes;
+use crate::metadata::image::MetadataImage;
+use crate::metadata::record::PartitionChangeRecord;
+use crate::os::disk::{Disk, TempDir};
+use crate::os::random::TestRng;
+use crate::os::sim_disk::{self, Failure};
+use crate::protocol::follower_fetch::{FetchedRecords, FollowerPosition};
+use crate::replica::dirs::moves_test::{ME, TOPIC, TestNode, batches};
+use crate::replica::fault::FollowerFault;
+
+const OTHER: NodeId = NodeId(2);
+
+fn start(root: &Path) -> TestNode {
+    TestNode::start_on(&[root.join("a"), root.join("b")], None, 9)
+}
+
+/// A follower in epoch 1 that has written the offsets 0 to 8 in three batches of epoch 0.
+fn former_leader(root: &Path) -> TestNode {
+    let node = TestNode::start_on(&[root.join("a"), root.join("b")], None, 0);
+    (0..3).for_each(|_| node.append(3));
+    elect(&node, OTHER);
+    node
+}
+
+fn elect(node: &TestNode, leader: NodeId) {
+    let before = node.manager.applied_image.lock().clone().unwrap();
+    let mut after = MetadataImage::clone(&before);
+    let change = PartitionChangeRecord {
+        partition_id: 0,
+        topic_id: TOPIC,
+        replicas: Some(vec![ME, OTHER]),
+        isr: Some(vec![ME, OTHER]),
+        leader,
+        directories: Some(vec![node.partition().dir().id(); 2]),
+        ..PartitionChangeRecord::default()
+    };
+    after.replay(&change.into()).unwrap();
+    let changes = Changes::between(&before, &after);
+    node.manager
+        .apply_metadata_changes(&Arc::new(after), &changes);
+}
+
+fn position(node: &TestNode) -> FollowerPosition {
+    let partition = node.partition();
+    let epoch = partition.leader_and_isr().leader_epoch;
+    partition.follower_position(epoch).unwrap()
+}
+
+/// A response with one batch of three records, from a leader that is far ahead.
+fn response(base_offset: i64, epoch: i32) -> FetchedRecords {
+    let mut bytes = batch(3, 7).to_vec();
+    bytes[..8].copy_from_slice(&base_offset.to_be_bytes());
+    bytes[12..16].copy_from_slice(&epoch.to_be_bytes());
+    FetchedRecords {
+        batches: bytes.into(),
+        high_watermark: 100,
+        log_start_offset: 0,
+    }
+}
+
+async fn store(node: &TestNode, response: FetchedRecords) -> Result<(), FollowerFault> {
+    node.partition()
+        .store_fetched(position(node), response)
+        .await
+}
+
+fn truncate(node: &TestNode, offset: i64) -> Result<(), FollowerFault> {
+    let truncation = Truncation::To(offset);
+    node.manager
+        .truncate(&node.partition(), &position(node), truncation)
+}
+
+/// Adds a segment with a committed batch of epoch 1, and makes everything durable.
+async fn fetch_and_checkpoint(node: &TestNode) {
+    node.partition().with_log(|log| log.roll(9, 0)).unwrap();
+    store(node, response(9, 1)).await.unwrap();
+    node.partition().flush_now().unwrap();
+    assert!(node.manager.dirs().checkpoint().is_empty());
+    assert!(node.manager.checkpoint_high_watermarks().is_empty());
+}
+
+#[tokio::test]
+async fn responses_of_a_replaced_leader_change_nothing() {
+    let dir = TempDir::new();
+    let node = former_leader(dir.path());
+    let (partition, old) = (node.partition(), position(&node));
+    elect(&node, ME);
+    let stored = partition.store_fetched(old, response(9, 1)).await;
+    assert!(matches!(stored, Err(FollowerFault::Outdated)));
+    let truncated = node.manager.truncate(&partition, &old, Truncation::To(0));
+    assert!(matches!(truncated, Err(FollowerFault::Outdated)));
+    assert_eq!((node.end(), partition.high_watermark()), (9, 0));
+    elect(&node, OTHER);
+    assert_eq!(partition.follower_position(old.leader_epoch), None);
+    assert_eq!(position(&node).last_epoch, Some(LeaderEpoch(0)));
+}
+
+#[tokio::test]
+async fn invalid_batches_are_not_stored() {
+    let dir = TempDir::new();
+    let node = former_leader(dir.path());
+    let changed = |change: fn(&mut Vec<u8>)| {
+        let mut bytes = response(9, 1).batches.to_vec();
+        change(&mut bytes);
+        FetchedRecords {
+            batches: bytes.into(),
+            ..response(9, 1)
+        }
+    };
+    for invalid in [
+        response(8, 1),
+        response(9, 2),
+        response(i64::MAX, 1),
+        changed(|bytes| bytes[70] ^= 1),
+        changed(|bytes| bytes.truncate(70)),
+    ] {
+        assert!(store(&node, invalid).await.is_err());
+        assert_eq!((node.end(), node.partition().high_watermark()), (9, 0));
+    }
+    store(&node, response(9, 1)).await.unwrap();
+    assert_eq!((node.end(), node.partition().high_watermark()), (12, 12));
+}
+
+#[tokio::test]
+async fn a_truncation_removes_whole_batches_and_lowers_the_checkpoints() {
+    let dir = TempDir::new();
+    let node = former_leader(dir.path());
+    fetch_and_checkpoint(&node).await;
+    let (partition, log_dir) = (node.partition(), node.partition().dir());
+    log_dir
+        .set_cleaner_offset(&partition.name, Some(9))
+        .unwrap();
+    truncate(&node, 4).unwrap();
+    assert_eq!((node.end(), partition.high_watermark()), (3, 3));
+    assert_eq!(log_dir.cleaned_to(&partition.name), None);
+    let read = |name| Disk.read(&log_dir.path().join(name)).unwrap();
+    assert_eq!(read("recovery-point-offset-checkpoint"), b"0\n1\nt 0 3\n");
+    assert_eq!(read("replication-offset-checkpoint"), b"0\n1\nt 0 3\n");
+    assert_eq!(read("t-0/leader-epoch-checkpoint"), b"0\n1\n0 0\n");
+    truncate(&node, 0).unwrap();
+    assert_eq!(read("t-0/leader-epoch-checkpoint"), b"0\n0\n");
+}
+
+#[tokio::test]
+async fn after_a_crash_during_a_truncation_each_batch_has_its_epoch() {
+    let dir = TempDir::new();
+    let (root, left) = (dir.path().join("node"), dir.path().join("left"));
+    let node = former_leader(&root);
+    store(&node, response(9, 1)).await.unwrap();
+    node.partition().flush_now().unwrap();
+    assert!(node.manager.dirs().checkpoint().is_empty());
+    let all = batches(&node.partition());
+    sim_disk::start_recording_in(&root).unwrap();
+    truncate(&node, 3).unwrap();
+    let (operations, mut rng) = (sim_disk::stop_recording(), TestRng(1));
+    for at in (operations.initial_len()..=operations.len()).flat_map(|at| [at; 4]) {
+        let crashed = operations.crash_before(at, &mut |bound| rng.next_below(bound));
+        crashed.restore(&root, &left).unwrap();
+        let partition = start(&left).partition();
+        let found = batches(&partition);
+        assert!(found.iter().eq(all.iter().take(found.len().max(1))), "{at}");
+        for offset in found.into_keys() {
+            let epoch = LeaderEpoch((offset >= 9).into());
+            assert_eq!(partition.reader().epoch_at(offset), Some(epoch), "{at}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_truncation_that_fails_halfway_takes_the_directory_offline() {
+    for successes in 0.. {
+        let dir = TempDir::new();
+        let node = former_leader(dir.path());
+        fetch_and_checkpoint(&node).await;
+        sim_disk::start_recording_in(dir.path()).unwrap();
+        sim_disk::fail_after(successes, Failure::Full);
+        let truncated = truncate(&node, 3);
+        sim_disk::stop_recording();
+        if truncated.is_ok() {
+            assert!(successes > 1);
+            return;
+        }
+        assert!(node.partition().is_offline());
+        assert_eq!(node.manager.dirs().failed().len(), 1);
+        node.manager.close_logs(1);
+        drop(node);
+        assert_eq!(start(dir.path()).end(), 3);
+    }
+}
+
+#[tokio::test]
+async fn a_truncation_also_applies_to_the_copy_in_another_directory() {
+    let dir = TempDir::new();
+    let node = former_leader(dir.path());
+    node.request_move(&node.path(1)).unwrap();
+    node.continue_move();
+    truncate(&node, 3).unwrap();
+    for offset in [3, 6, 9] {
+        store(&node, response(offset, 1)).await.unwrap();
+    }
+    let expected = batches(&node.partition());
+    node.complete_move();
+    assert_eq!(node.dir_name(), "b");
+    assert_eq!(batches(&node.partition()), expected);
+}

@@ -1,0 +1,22 @@
+//! Replication: followers copy the logs of their leaders, and leaders report who is in sync.
+//!
+//! - `tasks`: starts the tasks of replication, and assigns partitions to fetchers.
+//! - `fetcher`: fetches from one leader.
+//! - `fetch_state`: decides when to fetch and where to truncate.
+//! - `follower_append`: stores what a follower has fetched.
+//! - `truncation`: truncates the log of a follower.
+//! - `missed_markers`: finds transactions whose marker was compacted away before a follower had it.
+//! - `alter_isr`: sends changes of the ISR to the controller.
+//! - `stats`: the values of metrics.
+
+mod alter_isr;
+mod fetch_state;
+mod fetcher;
+mod follower_append;
+mod missed_markers;
+pub(crate) mod stats;
+mod tasks;
+mod truncation;
+
+#[cfg(test)]
+mod follower_test;

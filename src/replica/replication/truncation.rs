@@ -1,0 +1,129 @@
+//! Truncates the log of a follower, together with all that refers to the removed records: the high
+//! watermark, checkpoints, a running compaction, and the copy in another log directory.
+//!
+//! A truncation that fails halfway leaves files that differ from the state in memory. The log
+//! directory then goes offline even if the cause is transient, and the next start recovers it.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use tracing::{info, warn};
+
+use super::fetch_state::Truncation;
+use crate::log::dirs::log_dir::LogDir;
+use crate::log::fault::Fault;
+use crate::log::log::Log;
+use crate::os::clock;
+use crate::protocol::follower_fetch::FollowerPosition;
+use crate::replica::fault::{FollowerFault, PartitionFault};
+use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::Partition;
+
+impl ReplicaManager {
+    /// Truncates a log that is still at `position`. Blocks on disk I/O.
+    pub(super) fn truncate(
+        &self,
+        partition: &Partition,
+        position: &FollowerPosition,
+        truncation: Truncation,
+    ) -> Result<(), FollowerFault> {
+        let _no_compaction = partition.compaction.interrupt();
+        // The replica must not become the leader and append before the checkpoints are written.
+        let _no_new_role = self.applied_image.lock();
+        let current_move = partition.current_move.lock();
+        let mut log = partition.log.lock();
+        partition.check_position(&log, position)?;
+        // The copy stays locked, because it reads the log without the lock of the log.
+        let future_log = current_move.as_ref().map(|it| &it.future_log);
+        let mut copy = future_log.map(|it| (&it.dir, it.log.lock()));
+        let mut results = Vec::new();
+        if let Some((dir, copy)) = &mut copy {
+            results.push((Arc::clone(dir), partition.truncate_log(copy, truncation)));
+        }
+        let truncated = partition.truncate_log(&mut log, truncation);
+        if truncated.is_err() {
+            partition.mark_offline();
+        }
+        results.push((partition.dir(), truncated));
+        let has_lost_commits = partition.after_truncation(position, truncation);
+        drop((copy, log));
+        if let (Some(failed_move), Err(_)) = (&*current_move, &results[0].1) {
+            failed_move.mark_ended();
+        }
+        drop(current_move);
+        for (dir, truncated) in results {
+            let stored = truncated.and_then(|is_checkpoint_ahead| {
+                self.lower_checkpoints(partition, &dir, is_checkpoint_ahead)
+            });
+            if let Err(fault) = stored {
+                self.take_dir_offline(&dir, fault);
+            }
+        }
+        if has_lost_commits {
+            self.handle_failed_dirs(self.checkpoint_high_watermarks());
+        }
+        match partition.is_offline() {
+            true => Err(PartitionFault::Offline.into()),
+            false => Ok(()),
+        }
+    }
+
+    fn lower_checkpoints(
+        &self,
+        partition: &Partition,
+        dir: &Arc<LogDir>,
+        is_checkpoint_ahead: bool,
+    ) -> Result<(), Fault> {
+        if dir.cleaned_to(&partition.name) > Some(partition.reader().log_end_offset()) {
+            dir.set_cleaner_offset(&partition.name, None)?;
+        }
+        match is_checkpoint_ahead {
+            true => self.dirs.checkpoint_log_dir(dir),
+            false => Ok(()),
+        }
+    }
+}
+
+impl Partition {
+    /// Returns whether the recovery point or the log start offset has decreased.
+    fn truncate_log(&self, log: &mut Log, truncation: Truncation) -> Result<bool, Fault> {
+        let (point, start) = (log.recovery_point(), log.log_start_offset());
+        let now_ms = clock::wall_ms();
+        let deleted_files = match truncation {
+            Truncation::To(offset) | Truncation::AtGap(offset) => {
+                log.truncate_to(log.batch_start_at(offset)?, now_ms)?
+            }
+            Truncation::RestartAt(offset) => log.truncate_fully_and_start_at(offset, now_ms)?,
+            // No snapshot of producers survives at offset 0.
+            Truncation::AfterMissedMarker => log.truncate_fully_and_start_at(0, now_ms)?,
+        };
+        if !deleted_files.is_empty() {
+            self.delete_files_later(deleted_files);
+        }
+        Ok(log.recovery_point() < point || log.log_start_offset() < start)
+    }
+
+    /// Returns whether committed records were removed.
+    fn after_truncation(&self, before: &FollowerPosition, truncation: Truncation) -> bool {
+        let offsets = self.offsets();
+        let (from, to) = (before.log_end_offset, offsets.log_end_offset);
+        let required_flush = &self.durability.required_end_offset;
+        required_flush.fetch_min(to, Ordering::AcqRel);
+        self.handle_event(|it, end| it.truncated(offsets.log_start_offset, end));
+        self.wake_all();
+        self.queue_for_cleanup();
+        let high_watermark = offsets.high_watermark;
+        if matches!(truncation, Truncation::AtGap(_)) {
+            info!(partition = %self.name, from, to, "truncated the log at a gap that a power loss may have left");
+        } else if truncation == Truncation::AfterMissedMarker {
+            warn!(partition = %self.name, from, "the leader may have compacted the marker of an open transaction away, the whole log is copied again");
+        } else if to < high_watermark {
+            warn!(partition = %self.name, from, to, high_watermark, "truncated committed records, which the leader does not have");
+        } else if to < from {
+            info!(partition = %self.name, from, to, "truncated records that the leader does not have");
+        } else if to > from {
+            info!(partition = %self.name, from, to, "the log continues at the log start offset of the leader");
+        }
+        to < high_watermark
+    }
+}
