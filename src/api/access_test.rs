@@ -44,9 +44,12 @@ use kafka_protocol::protocol::{Decodable, HeaderVersion, Request, StrBytes};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::controller::ActiveController;
+use super::context::{BrokerServices, NodeServices};
+use super::controller::{ActiveController, ControllerServices};
+use super::definition::find_api;
 use super::state::fetch_session::FetchSessionCache;
-use super::*;
+use super::table::APIS;
+use super::{ApiDispatcher, LocalDispatcher};
 use crate::base::{DirectoryId, TopicId, Uuid};
 use crate::client::{ControllerRoute, NodeConnector};
 use crate::controller::Controller;
@@ -57,6 +60,7 @@ use crate::machine::{Now, driver};
 use crate::metadata::image::features::GROUP_VERSION;
 use crate::metadata::record::FeatureLevelRecord;
 use crate::metadata::record::tests::decode_hex;
+use crate::net::{EncodedReply, Service};
 use crate::os::clock;
 use crate::os::disk::{Disk, TempDir};
 use crate::os::tasks::Tasks;
@@ -65,10 +69,13 @@ use crate::protocol::error::ErrorCode::{
     self, ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed,
     TransactionalIdAuthorizationFailed,
 };
+use crate::protocol::voter::VoterMessageRequest;
 use crate::quorum::{self, PublishedImage, Quorum};
 use crate::security::acl::{Operation, Resource};
 use crate::security::authorizer::Authorizer;
+use crate::security::principal::Principal;
 use crate::security::quota::{Quotas, ReadPause};
+use crate::security::session::{ListenerKind, Session};
 
 /// The APIs whose handlers ask for no permission in Kafka either, with the reason.
 const ASK_NOTHING: &[(&str, &str)] = &[
@@ -225,7 +232,7 @@ impl TestBroker {
 
     /// Sends a request in the latest version that this broker supports.
     async fn send<R: Request>(&self, request: &R) -> R::Response {
-        let api = find_api(R::KEY).unwrap();
+        let api = find_api(APIS, R::KEY).unwrap();
         self.send_version(request, api.max).await
     }
 
@@ -237,7 +244,7 @@ impl TestBroker {
 
     /// Returns the frame of the response; `None` if the connection is closed or gets none.
     async fn call(&self, frame: Bytes) -> Option<Bytes> {
-        let api = find_api(frame.clone().get_i16()).unwrap();
+        let api = find_api(APIS, frame.clone().get_i16()).unwrap();
         let dispatcher = match api.handlers.broker {
             Some(_) => &self.dispatcher,
             None => &self.controller,
@@ -360,7 +367,7 @@ macro_rules! needed {
 }
 
 fn latest_version<R: Request>() -> i16 {
-    find_api(R::KEY).unwrap().max
+    find_api(APIS, R::KEY).unwrap().max
 }
 
 fn text(text: &'static str) -> StrBytes {
@@ -634,7 +641,7 @@ async fn the_listed_permissions_suffice() {
         TransactionalIdAuthorizationFailed,
     ];
     for case in cases() {
-        let api = find_api(case.key).unwrap();
+        let api = find_api(APIS, case.key).unwrap();
         let (name, latest) = (api.name(), api.max);
         let broker = TestBroker::new(case.needed).await;
         let response = broker.call((case.frame)()).await.expect("a response");
@@ -671,7 +678,7 @@ async fn refusals_equal_those_of_kafka() {
         // The responses in the file have no frame size.
         let kafkas = [&[0; 4], &frame(fields[3])[..]].concat();
         let kafkas = without_java_object(&(case.format_response)(kafkas.into(), version));
-        let name = find_api(key).unwrap().name();
+        let name = find_api(APIS, key).unwrap().name();
         assert_eq!(ours, kafkas, "{name} v{version}");
     }
 }
@@ -793,7 +800,7 @@ async fn throttled_clients_learn_their_throttle_time() {
     let broker = TestBroker::with(Some(Arc::default()), Some(Arc::new(Exceeded))).await;
     let pause = || broker.session.read_pause.take().as_millis();
     for case in cases() {
-        let api = find_api(case.key).unwrap();
+        let api = find_api(APIS, case.key).unwrap();
         let (name, latest) = (api.name(), api.max);
         let response = broker.call((case.frame)()).await.expect("a response");
         let response = (case.format_response)(response, latest);

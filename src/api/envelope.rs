@@ -10,18 +10,21 @@ use kafka_protocol::messages::{DefaultPrincipalData, EnvelopeRequest, EnvelopeRe
 use tracing::warn;
 
 use super::controller::{ControllerContext, Origin};
-use super::serve::{Reply, response_bytes};
-use super::{call_controller, find_api};
+use super::definition::{Api, find_api};
+use super::dispatch::call_controller;
+use super::serve::response_bytes;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::header::RequestPrefix;
 use crate::protocol::{request, tags};
 use crate::security::principal::Principal;
 use crate::security::session::Session;
 
+/// Executes the request in an Envelope with its handler in `apis`.
 pub(super) async fn open(
-    ctx: ControllerContext,
-    envelope: Arc<EnvelopeRequest>,
-) -> Result<Reply<EnvelopeResponse>, Refusal> {
+    apis: &[Api],
+    ctx: &ControllerContext,
+    envelope: &EnvelopeRequest,
+) -> Result<EnvelopeResponse, Refusal> {
     ctx.authorize_node()?;
     let principal = envelope
         .request_principal
@@ -30,7 +33,7 @@ pub(super) async fn open(
     let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
     let host = decode_host(&envelope.client_host_address).ok_or(ErrorCode::InvalidRequest)?;
     let prefix = RequestPrefix::parse(&envelope.request_data);
-    let api = prefix.and_then(|prefix| find_api(prefix.api_key));
+    let api = prefix.and_then(|prefix| find_api(apis, prefix.api_key));
     if !api
         .ok_or(ErrorCode::UnsupportedVersion)?
         .handlers
@@ -49,6 +52,7 @@ pub(super) async fn open(
         was_inactive: was_inactive.clone(),
     };
     let reply = call_controller(
+        apis,
         &ctx.controller,
         &session,
         origin,
@@ -67,8 +71,7 @@ pub(super) async fn open(
         .with_unknown_tagged_field(
             tags::COMMITTED_END_OFFSET,
             Bytes::copy_from_slice(&committed),
-        )
-        .into())
+        ))
 }
 
 fn decode_principal(mut bytes: Bytes) -> Option<Principal> {

@@ -5,8 +5,6 @@
 //! - v3 the name of the client's software, features (KIP-511, KIP-584) · v4 supported features
 //!   whose lowest level is 0, which older clients cannot read (KAFKA-17492)
 
-use std::sync::Arc;
-
 use kafka_protocol::messages::api_versions_response::{
     ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
 };
@@ -14,9 +12,8 @@ use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use kafka_protocol::protocol::StrBytes;
 
 use super::context::NodeContext;
-use super::serve::Reply;
+use super::definition::Api;
 use super::text::to_str_bytes;
-use super::{API_VERSIONS_KEY, APIS, Api, find_api};
 use crate::controller;
 use crate::metadata::image::features::KRAFT_VERSION;
 use crate::protocol::error::{ErrorCode, Refusal};
@@ -29,19 +26,20 @@ const FIRST_VERSION_WITH_SOFTWARE_NAME: i16 = 3;
 const FIRST_VERSION_WITH_LEVEL_ZERO: i16 = 4;
 
 /// Returns the APIs and features that this broker supports.
-pub(super) async fn api_versions(
-    ctx: NodeContext,
-    request: Arc<ApiVersionsRequest>,
-) -> Result<Reply<ApiVersionsResponse>, Refusal> {
-    if ctx.version >= FIRST_VERSION_WITH_SOFTWARE_NAME && !has_valid_software_name(&request) {
+pub(super) fn api_versions(
+    apis: &[Api],
+    ctx: &NodeContext,
+    request: &ApiVersionsRequest,
+) -> Result<ApiVersionsResponse, Refusal> {
+    if ctx.version >= FIRST_VERSION_WITH_SOFTWARE_NAME && !has_valid_software_name(request) {
         return Err(ErrorCode::InvalidRequest.into());
     }
-    let served = APIS.iter();
+    let served = apis.iter();
     let served = served.filter(|api| api.is_listed_on(ctx.session.kind));
     let mut response = ApiVersionsResponse::default()
         .with_api_keys(served.map(to_api_version).collect())
         .with_supported_features(supported_features(ctx.version))
-        .with_finalized_features(finalized_features(&ctx))
+        .with_finalized_features(finalized_features(ctx))
         .with_finalized_features_epoch(ctx.metadata.end_offset - 1);
     if let Some(field) = request.unknown_tagged_fields.get(&tags::PROCESS_CHECK) {
         ctx.session.watches_exit.get_or_init(|| ());
@@ -55,15 +53,14 @@ pub(super) async fn api_versions(
             .unknown_tagged_fields
             .insert(tags::PROCESS_CHECK, route);
     }
-    Ok(response.into())
+    Ok(response)
 }
 
 /// The response, in version 0, to an ApiVersions request of an unsupported version.
-pub(super) fn unsupported_version_response() -> ApiVersionsResponse {
-    let own = find_api(API_VERSIONS_KEY).map(to_api_version);
+pub(super) fn unsupported_version_response(api_versions: &Api) -> ApiVersionsResponse {
     ApiVersionsResponse::default()
         .with_error_code(ErrorCode::UnsupportedVersion.code())
-        .with_api_keys(own.into_iter().collect())
+        .with_api_keys(vec![to_api_version(api_versions)])
 }
 
 fn to_api_version(api: &Api) -> ApiVersion {

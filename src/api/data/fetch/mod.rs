@@ -9,52 +9,38 @@
 //!   · v12 diverging epochs (KIP-595) · v13 topic ids (KIP-516) · v15 replica state (KIP-903) · v16
 //!   the new leader (KIP-951) · v17 directory ids (KIP-853) · v18 a follower's high watermark
 //!   (KIP-1166)
+//!
+//! Its parts:
+//! - `version`: what each version carries.
+//! - `client`: consumers and followers.
+//! - `partitions`: the requested partitions, and the limits of the response.
+//! - `read`: reads them.
+//! - `response`: builds the response.
 
+mod client;
 mod partitions;
 mod read;
 mod response;
+mod version;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::OptionFuture;
-use kafka_protocol::messages::{FetchRequest, FetchResponse};
+use kafka_protocol::messages::FetchRequest;
 use tokio::sync::Notify;
 
+use self::client::FetchClient;
+use self::partitions::{FetchLimits, ResolvedPartition};
+use self::read::PartitionResult;
+use self::response::error_response;
+use self::version::carries_topic_ids;
 use crate::api::context::RequestContext;
 use crate::api::serve::{Refuse, Reply};
 use crate::api::state::fetch_session::{FetchContext, SessionUse};
-use crate::base::NodeId;
 use crate::os::clock;
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::error::Refusal;
 use crate::protocol::fetch::FetchResponseFrame;
-use crate::replica::partition::FetchIsolation;
-use partitions::{FetchLimits, ResolvedPartition};
-use read::PartitionResult;
-
-pub(super) fn carries_topic_ids(version: i16) -> bool {
-    version >= 13
-}
-
-fn carries_log_start_offset(version: i16) -> bool {
-    version >= 5
-}
-
-fn carries_replica_state(version: i16) -> bool {
-    version >= 15
-}
-
-fn carries_current_leader(version: i16) -> bool {
-    version >= 16
-}
-
-fn knows_storage_error(version: i16) -> bool {
-    version >= 6
-}
-
-const CONSUMER_REPLICA_ID: i32 = -1;
-/// The replica id of a consumer that may read from any replica (ReplicaVerificationTool).
-const DEBUGGING_REPLICA_ID: i32 = -2;
 
 impl Refuse for FetchRequest {
     type Response = FetchResponseFrame;
@@ -67,58 +53,6 @@ impl Refuse for FetchRequest {
         };
         refused.response.session_id = self.session_id;
         refused
-    }
-}
-
-/// A response with an error for the whole request, without topics.
-fn error_response(code: ErrorCode) -> FetchResponseFrame {
-    FetchResponseFrame {
-        response: FetchResponse::default().with_error_code(code.code()),
-        records: Vec::new(),
-    }
-}
-
-/// The kind of client that sent a fetch request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum FetchClient {
-    Consumer(FetchIsolation),
-    DebuggingConsumer(FetchIsolation),
-    Follower { id: NodeId, broker_epoch: i64 },
-}
-
-impl FetchClient {
-    fn from_request(request: &FetchRequest, version: i16) -> Result<Self, Refusal> {
-        let id = if carries_replica_state(version) {
-            request.replica_state.replica_id.0
-        } else {
-            request.replica_id.0
-        };
-        // As in Kafka, an invalid isolation level fails even for clients that do not use it.
-        let isolation = match request.isolation_level {
-            0 => FetchIsolation::HighWatermark,
-            1 => FetchIsolation::TxnCommitted,
-            _ => return Err(ErrorCode::UnknownServerError.into()),
-        };
-        Ok(match id {
-            DEBUGGING_REPLICA_ID => Self::DebuggingConsumer(isolation),
-            id if id <= CONSUMER_REPLICA_ID => Self::Consumer(isolation),
-            id => Self::Follower {
-                id: NodeId(id),
-                broker_epoch: request.replica_state.replica_epoch,
-            },
-        })
-    }
-
-    /// The offset up to which this client may read.
-    pub(super) fn isolation(self) -> FetchIsolation {
-        match self {
-            Self::Consumer(isolation) | Self::DebuggingConsumer(isolation) => isolation,
-            Self::Follower { .. } => FetchIsolation::LogEnd,
-        }
-    }
-
-    pub(super) fn is_follower(self) -> bool {
-        matches!(self, Self::Follower { .. })
     }
 }
 

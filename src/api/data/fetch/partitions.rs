@@ -6,7 +6,8 @@ use std::sync::Arc;
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 
-use super::{FetchClient, carries_topic_ids};
+use super::client::FetchClient;
+use super::version::carries_topic_ids;
 use crate::api::context::RequestContext;
 use crate::api::state::fetch_session::requested::{
     FetchPosition, PartitionKey, RequestedPartition, TopicKey,

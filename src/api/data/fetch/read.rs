@@ -5,7 +5,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use kafka_protocol::messages::fetch_response::{AbortedTransaction, EpochEndOffset, PartitionData};
 
-use super::FetchClient;
+use super::client::FetchClient;
 use super::partitions::{FetchLimits, ResolvedPartition};
 use crate::api::state::fetch_session::requested::{FetchPosition, RequestedPartition};
 use crate::base::LeaderEpoch;

@@ -12,7 +12,9 @@ use parking_lot::Mutex;
 
 use super::partitions::ResolvedPartition;
 use super::read::PartitionResult;
-use super::{carries_current_leader, carries_log_start_offset, knows_storage_error};
+use super::version::{
+    carries_current_leader, carries_log_start_offset, carries_topic_ids, knows_storage_error,
+};
 use crate::api::context::RequestContext;
 use crate::api::state::fetch_session::requested::TopicKey;
 use crate::api::state::fetch_session::{FetchSession, NO_SESSION, SessionUse};
@@ -72,7 +74,7 @@ fn open_session(
 ) -> i32 {
     let read = read.iter();
     let partitions = read.map(|(partition, outcome)| (partition.requested.clone(), &outcome.data));
-    let by_id = super::carries_topic_ids(ctx.version);
+    let by_id = carries_topic_ids(ctx.version);
     let sessions = &ctx.broker.fetch_sessions;
     sessions.create_session(is_follower, by_id, partitions, clock::now())
 }
@@ -87,7 +89,7 @@ fn continue_session(
 ) -> Result<i32, FetchResponseFrame> {
     let mut session = session.lock();
     if !session.is_latest_request(epoch) {
-        let mut refused = super::error_response(ErrorCode::InvalidFetchSessionEpoch);
+        let mut refused = error_response(ErrorCode::InvalidFetchSessionEpoch);
         refused.response.session_id = session.id();
         return Err(refused);
     }
@@ -184,4 +186,12 @@ pub(super) fn fail_every_partition(
         records.resize(records.len() + topic.partitions.len(), None);
     }
     FetchResponseFrame { response, records }
+}
+
+/// A response with an error for the whole request, without topics.
+pub(super) fn error_response(code: ErrorCode) -> FetchResponseFrame {
+    FetchResponseFrame {
+        response: FetchResponse::default().with_error_code(code.code()),
+        records: Vec::new(),
+    }
 }

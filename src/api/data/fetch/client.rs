@@ -1,0 +1,56 @@
+//! Who sends a fetch request, which decides how far it may read.
+
+use kafka_protocol::messages::FetchRequest;
+
+use super::version::carries_replica_state;
+use crate::base::NodeId;
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::replica::partition::FetchIsolation;
+
+const CONSUMER_REPLICA_ID: i32 = -1;
+/// The replica id of a consumer that may read from any replica (ReplicaVerificationTool).
+const DEBUGGING_REPLICA_ID: i32 = -2;
+
+/// The kind of client that sent a fetch request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FetchClient {
+    Consumer(FetchIsolation),
+    DebuggingConsumer(FetchIsolation),
+    Follower { id: NodeId, broker_epoch: i64 },
+}
+
+impl FetchClient {
+    pub(super) fn from_request(request: &FetchRequest, version: i16) -> Result<Self, Refusal> {
+        let id = if carries_replica_state(version) {
+            request.replica_state.replica_id.0
+        } else {
+            request.replica_id.0
+        };
+        // As in Kafka, an invalid isolation level fails even for clients that do not use it.
+        let isolation = match request.isolation_level {
+            0 => FetchIsolation::HighWatermark,
+            1 => FetchIsolation::TxnCommitted,
+            _ => return Err(ErrorCode::UnknownServerError.into()),
+        };
+        Ok(match id {
+            DEBUGGING_REPLICA_ID => Self::DebuggingConsumer(isolation),
+            id if id <= CONSUMER_REPLICA_ID => Self::Consumer(isolation),
+            id => Self::Follower {
+                id: NodeId(id),
+                broker_epoch: request.replica_state.replica_epoch,
+            },
+        })
+    }
+
+    /// The offset up to which this client may read.
+    pub(super) fn isolation(self) -> FetchIsolation {
+        match self {
+            Self::Consumer(isolation) | Self::DebuggingConsumer(isolation) => isolation,
+            Self::Follower { .. } => FetchIsolation::LogEnd,
+        }
+    }
+
+    pub(super) fn is_follower(self) -> bool {
+        matches!(self, Self::Follower { .. })
+    }
+}

@@ -1,0 +1,136 @@
+//! Reads the header of a request, finds its API in a table, and calls the handler for the role of
+//! the node. A request for an API or a version that is not served closes its connection.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tracing::debug;
+
+use super::admin::loggers::REQUEST_LOG_TARGET;
+use super::context::{BrokerServices, NodeContext, NodeServices, RequestContext};
+use super::controller::{ControllerContext, ControllerServices, Origin};
+use super::definition::{API_VERSIONS_KEY, Api, METADATA_KEY, find_api};
+use super::serve::{EncodeResponse, ReceivedRequest, ReplyFuture};
+use super::versions;
+use crate::net::{CloseConnection, EncodedReply};
+use crate::protocol::header::{self, RequestPrefix};
+use crate::security::session::Session;
+
+pub(super) fn call_broker(
+    apis: &[Api],
+    broker: &Arc<BrokerServices>,
+    session: &Arc<Session>,
+    frame: Bytes,
+) -> ReplyFuture {
+    let select = |api: &Api| Some((api.key, api.handlers.broker?));
+    let ((key, handler), common, call) =
+        match accept_request(apis, &broker.node, session, frame, select) {
+            Ok(accepted) => accepted,
+            Err(reply) => return Box::pin(std::future::ready(reply)),
+        };
+    if ![METADATA_KEY, API_VERSIONS_KEY].contains(&key) {
+        broker.reachability.request_received(session);
+    }
+    let broker = broker.clone();
+    handler(RequestContext { broker, common }, call)
+}
+
+pub(super) fn call_controller(
+    apis: &[Api],
+    controller: &Arc<ControllerServices>,
+    session: &Arc<Session>,
+    origin: Origin,
+    frame: Bytes,
+) -> ReplyFuture {
+    match accept_request(apis, &controller.node, session, frame, |api| {
+        api.handlers.controller
+    }) {
+        Ok((handler, common, call)) => {
+            let controller = controller.clone();
+            handler(
+                ControllerContext {
+                    controller,
+                    origin,
+                    common,
+                },
+                call,
+            )
+        }
+        Err(reply) => Box::pin(std::future::ready(reply)),
+    }
+}
+
+/// Reads the header of a request and selects the handler of its API; an error is the final reply.
+fn accept_request<H>(
+    apis: &[Api],
+    node: &Arc<NodeServices>,
+    session: &Arc<Session>,
+    mut frame: Bytes,
+    select: impl FnOnce(&Api) -> Option<H>,
+) -> Result<(H, NodeContext, ReceivedRequest), Result<EncodedReply, CloseConnection>> {
+    let close = |cause, client_id| Err(Err(CloseConnection { cause, client_id }));
+    let Some(prefix) = RequestPrefix::parse(&frame) else {
+        let len = frame.len();
+        let cause = format!("a frame of {len} bytes is too short for a request header");
+        return close(cause, None);
+    };
+    let (version, correlation_id) = (prefix.api_version, prefix.correlation_id);
+    let served = |api| Some((api, select(api)?));
+    let Some((api, handler)) = find_api(apis, prefix.api_key).and_then(served) else {
+        let client_id = header::strip_request_header(&mut frame, false).unwrap_or_default();
+        let key = prefix.api_key;
+        let cause = format!("the API key {key} is not supported on this listener");
+        return close(cause, client_id);
+    };
+    let name = api.name();
+    let client_id = header::strip_request_header(&mut frame, (api.is_flexible)(version));
+    if !(api.min..=api.max).contains(&version) {
+        if api.key == API_VERSIONS_KEY {
+            return Err(unsupported_version_reply(api, correlation_id));
+        }
+        let cause = format!("{name} version {version} is not supported");
+        return close(cause, client_id.unwrap_or_default());
+    }
+    let client_id = match client_id {
+        Ok(client_id) => client_id,
+        Err(error) => {
+            let cause = format!("the header of the {name} request cannot be decoded: {error}");
+            return close(cause, None);
+        }
+    };
+    debug!(
+        target: REQUEST_LOG_TARGET,
+        api = name,
+        version,
+        correlation_id,
+        client = client_id.as_ref().map(|id| id.as_str()),
+        listener = %session.listener,
+        peer = %session.peer,
+        principal = %session.principal,
+        "request"
+    );
+    let context = NodeContext {
+        node: node.clone(),
+        session: session.clone(),
+        version,
+        client_id,
+        metadata: node.metadata.borrow().clone(),
+    };
+    let call = ReceivedRequest {
+        correlation_id,
+        allows_pipelining: api.pipelining.allows(&frame),
+        body: frame,
+    };
+    Ok((handler, context, call))
+}
+
+fn unsupported_version_reply(
+    api_versions: &Api,
+    correlation_id: i32,
+) -> Result<EncodedReply, CloseConnection> {
+    let chunks =
+        versions::unsupported_version_response(api_versions).encode_frame(correlation_id, 0);
+    chunks
+        .map(EncodedReply::Now)
+        .map_err(|error| CloseConnection::new(error.to_string()))
+}

@@ -1,0 +1,81 @@
+//! The entries through which requests reach the handlers: from listeners, and from the node itself.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+
+use super::context::BrokerServices;
+use super::controller::{ControllerServices, Origin};
+use super::dispatch::{call_broker, call_controller};
+use super::serve::{self, ReplyFuture};
+use super::table::APIS;
+use crate::client::LocalController;
+use crate::net::Service;
+use crate::security::principal::Principal;
+use crate::security::session::{ListenerKind, Session};
+
+/// Passes each request to the handler of its API in one role of the node.
+pub(crate) enum ApiDispatcher {
+    Broker(Arc<BrokerServices>),
+    Controller(Arc<ControllerServices>),
+}
+
+impl Service for ApiDispatcher {
+    fn frame_limit(&self) -> usize {
+        let node = match self {
+            Self::Broker(broker) => &broker.node,
+            Self::Controller(controller) => &controller.node,
+        };
+        usize::try_from(node.options.startup_config().socket_request_max_bytes).unwrap_or(0)
+    }
+
+    fn call(&self, session: &Arc<Session>, frame: Bytes) -> ReplyFuture {
+        match self {
+            Self::Broker(broker) => call_broker(APIS, broker, session, frame),
+            Self::Controller(controller) => {
+                call_controller(APIS, controller, session, Origin::Connection, frame)
+            }
+        }
+    }
+}
+
+/// Passes the requests of this node to the handlers of its own controller.
+pub(crate) struct LocalDispatcher {
+    controller: Arc<ControllerServices>,
+    session: Arc<Session>,
+}
+
+impl LocalDispatcher {
+    pub(crate) fn new(controller: Arc<ControllerServices>, listener: &str) -> Self {
+        let address = ([127, 0, 0, 1], 0).into();
+        let session = Arc::new(Session {
+            listener: listener.into(),
+            kind: ListenerKind::Controller,
+            peer: address,
+            local: address,
+            principal: Principal::ANONYMOUS,
+            election_waits: Default::default(),
+            read_pause: Default::default(),
+            end: Default::default(),
+            watches_exit: Default::default(),
+        });
+        Self {
+            controller,
+            session,
+        }
+    }
+}
+
+impl LocalController for LocalDispatcher {
+    fn execute(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+        let reply = call_controller(
+            APIS,
+            &self.controller,
+            &self.session,
+            Origin::ThisNode,
+            request,
+        );
+        Box::pin(serve::response_bytes(reply))
+    }
+}

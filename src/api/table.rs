@@ -1,0 +1,248 @@
+//! The table of all APIs that a node serves: their versions, their listeners and their handlers.
+
+use std::sync::Arc;
+
+use kafka_protocol::messages::{
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AllocateProducerIdsRequest,
+    AlterConfigsRequest, AlterPartitionReassignmentsRequest, AlterPartitionRequest,
+    AlterReplicaLogDirsRequest, ApiVersionsRequest, ApiVersionsResponse,
+    AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest,
+    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, ControllerRegistrationRequest,
+    CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest,
+    DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest,
+    DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest,
+    DescribeGroupsRequest, DescribeLogDirsRequest, DescribeProducersRequest, DescribeQuorumRequest,
+    DescribeTopicPartitionsRequest, DescribeTransactionsRequest,
+    DescribeUserScramCredentialsRequest, ElectLeadersRequest, EndTxnRequest, EnvelopeRequest,
+    EnvelopeResponse, FetchRequest, FetchSnapshotRequest, FindCoordinatorRequest, HeartbeatRequest,
+    IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest,
+    ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest,
+    ListPartitionReassignmentsRequest, ListTransactionsRequest, MetadataRequest,
+    OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
+    ProduceRequest, SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest,
+    TxnOffsetCommitRequest, UnregisterBrokerRequest, UpdateFeaturesRequest, WriteTxnMarkersRequest,
+};
+use kafka_protocol::protocol::HeaderVersion;
+
+use super::context::NodeContext;
+use super::controller::ControllerContext;
+use super::definition::{Api, Handlers, Pipelining};
+use super::serve::{self, Reply};
+use super::{admin, cluster, data, envelope, forward, groups, security, transactions, versions};
+use crate::protocol::error::Refusal;
+use crate::protocol::voter::VoterMessageRequest;
+
+macro_rules! apis {
+    ($($request:ident $key:literal
+       [$min:literal ..= $max:literal $(, listed from $advertised:literal)?]
+       $roles:ident $($pipelining:ident)?; $($handler:path),+;)*) => {
+        pub(super) static APIS: &[Api] = &[$(Api {
+            key: $key,
+            request_type: stringify!($request),
+            min: $min,
+            max: $max,
+            advertised_min: advertised_min!($min $(, $advertised)?),
+            pipelining: pipelining!($($pipelining)?),
+            is_flexible: |version| $request::header_version(version) >= 2,
+            handlers: handlers!($request, $roles, $($handler),+),
+            #[cfg(test)]
+            refuses: tests::encodes_a_refusal::<$request>,
+        }),*];
+    };
+}
+
+/// Assigns handlers to roles. Of two handlers, the first is that of the broker.
+macro_rules! handlers {
+    ($request:ident, Broker, $handler:path) => {
+        handlers!(@ handler!($handler), None, false)
+    };
+    ($request:ident, Controller, $handler:path) => {
+        handlers!(@ None, handler!($handler), false)
+    };
+    ($request:ident, Both, $handler:path) => {
+        handlers!($request, Both, $handler, $handler)
+    };
+    ($request:ident, Both, $broker:path, $controller:path) => {
+        handlers!(@ handler!($broker), handler!($controller), false)
+    };
+    ($request:ident, Forwarded, $controller:path) => {
+        handlers!($request, Forwarded, forward::forward::<$request>, $controller)
+    };
+    ($request:ident, Forwarded, $broker:path, $controller:path) => {
+        handlers!(@ handler!($broker), handler!($controller), true)
+    };
+    (@ $broker:expr, $controller:expr, $is_forwarded:literal) => {
+        Handlers { broker: $broker, controller: $controller, is_forwarded: $is_forwarded }
+    };
+}
+
+macro_rules! handler {
+    ($handler:path) => {
+        Some(|context, call| Box::pin(serve::handle_request(context, call, $handler)))
+    };
+}
+
+macro_rules! advertised_min {
+    ($min:literal) => {
+        $min
+    };
+    ($min:literal, $advertised:literal) => {
+        $advertised
+    };
+}
+
+macro_rules! pipelining {
+    () => {
+        Pipelining::Never
+    };
+    (pipelined_if_small) => {
+        Pipelining::IfSmall
+    };
+    (pipelined) => {
+        Pipelining::Always
+    };
+}
+
+// The APIs are sorted by key. ApiVersions reports Produce from version 0, because librdkafka infers
+// other capabilities of a broker from the lowest version of Produce (KAFKA-18659).
+apis! {
+    // request                          key versions               roles; handlers
+    ProduceRequest                       0 [3..=13, listed from 0] Broker pipelined; data::produce::produce;
+    FetchRequest                         1 [4..=18]                Both pipelined_if_small; data::fetch::fetch, cluster::metadata_log::fetch;
+    ListOffsetsRequest                   2 [1..=10]                Broker; data::list_offsets::list_offsets;
+    MetadataRequest                      3 [0..=13]                Broker; cluster::metadata::metadata;
+    OffsetCommitRequest                  8 [2..=9]                 Broker; groups::offsets::commit;
+    OffsetFetchRequest                   9 [1..=9]                 Broker; groups::offsets::fetch;
+    FindCoordinatorRequest              10 [0..=6]                 Broker; groups::find_coordinator::find;
+    JoinGroupRequest                    11 [0..=9]                 Broker; groups::classic::join;
+    HeartbeatRequest                    12 [0..=4]                 Broker; groups::classic::heartbeat;
+    LeaveGroupRequest                   13 [0..=5]                 Broker; groups::classic::leave;
+    SyncGroupRequest                    14 [0..=5]                 Broker; groups::classic::sync;
+    DescribeGroupsRequest               15 [0..=6]                 Broker; groups::classic::describe;
+    ListGroupsRequest                   16 [0..=5]                 Broker; groups::classic::list;
+    SaslHandshakeRequest                17 [0..=1]                 Both; security::sasl::handshake;
+    ApiVersionsRequest                  18 [0..=4]                 Both; api_versions;
+    CreateTopicsRequest                 19 [2..=7]                 Forwarded; forward::forward_timed::<CreateTopicsRequest>, admin::topics::create;
+    DeleteTopicsRequest                 20 [1..=6]                 Forwarded; forward::forward_timed::<DeleteTopicsRequest>, admin::topics::delete;
+    DeleteRecordsRequest                21 [0..=2]                 Broker; admin::records::delete;
+    InitProducerIdRequest               22 [0..=5]                 Broker; transactions::producers::init_producer_id;
+    OffsetForLeaderEpochRequest         23 [2..=4]                 Broker; data::list_offsets::offset_for_leader_epoch;
+    AddPartitionsToTxnRequest           24 [0..=5]                 Broker; transactions::lifecycle::add_partitions;
+    AddOffsetsToTxnRequest              25 [0..=4]                 Broker; transactions::lifecycle::add_offsets;
+    EndTxnRequest                       26 [0..=5]                 Broker; transactions::lifecycle::end;
+    WriteTxnMarkersRequest              27 [1..=1]                 Broker; transactions::lifecycle::write_markers;
+    TxnOffsetCommitRequest              28 [0..=5]                 Broker; transactions::offsets::commit;
+    DescribeAclsRequest                 29 [1..=3]                 Both; security::acls::describe;
+    CreateAclsRequest                   30 [1..=3]                 Forwarded; security::acls::create;
+    DeleteAclsRequest                   31 [1..=3]                 Forwarded; security::acls::delete;
+    DescribeConfigsRequest              32 [1..=4]                 Both; admin::configs::describe;
+    AlterConfigsRequest                 33 [0..=2]                 Forwarded; admin::config_changes::forward_alter, admin::config_changes::alter;
+    AlterReplicaLogDirsRequest          34 [1..=2]                 Broker; admin::log_dirs::alter;
+    DescribeLogDirsRequest              35 [1..=4]                 Broker; admin::log_dirs::describe;
+    SaslAuthenticateRequest             36 [0..=2]                 Both; security::sasl::authenticate;
+    CreatePartitionsRequest             37 [0..=3]                 Forwarded; forward::forward_timed::<CreatePartitionsRequest>, admin::topics::create_partitions;
+    DeleteGroupsRequest                 42 [0..=2]                 Broker; groups::classic::delete;
+    ElectLeadersRequest                 43 [0..=2]                 Forwarded; admin::elections::elect;
+    IncrementalAlterConfigsRequest      44 [0..=1]                 Forwarded; admin::config_changes::forward_incremental_alter, admin::config_changes::incremental_alter;
+    AlterPartitionReassignmentsRequest  45 [0..=1]                 Forwarded; admin::reassignments::alter;
+    ListPartitionReassignmentsRequest   46 [0..=0]                 Forwarded; admin::reassignments::list;
+    OffsetDeleteRequest                 47 [0..=0]                 Broker; groups::offsets::delete;
+    DescribeClientQuotasRequest         48 [0..=1]                 Broker; security::client_quotas::describe;
+    DescribeUserScramCredentialsRequest 50 [0..=0]                 Both; security::scram::describe;
+    DescribeQuorumRequest               55 [0..=2]                 Forwarded; cluster::quorum::forward_describe_quorum, cluster::quorum::describe_quorum;
+    AlterPartitionRequest               56 [2..=3]                 Controller; cluster::replica_changes::alter_partition;
+    UpdateFeaturesRequest               57 [0..=2]                 Forwarded; cluster::quorum::update_features;
+    EnvelopeRequest                     58 [0..=0]                 Controller; open_envelope;
+    FetchSnapshotRequest                59 [0..=1]                 Controller; cluster::metadata_log::fetch_snapshot;
+    DescribeClusterRequest              60 [0..=2]                 Both; cluster::metadata::describe_cluster;
+    DescribeProducersRequest            61 [0..=0]                 Broker; transactions::producers::describe_producers;
+    BrokerRegistrationRequest           62 [0..=4]                 Controller; cluster::registration::register_broker;
+    BrokerHeartbeatRequest              63 [0..=1]                 Controller; cluster::registration::heartbeat;
+    UnregisterBrokerRequest             64 [0..=0]                 Forwarded; cluster::quorum::unregister_broker;
+    DescribeTransactionsRequest         65 [0..=0]                 Broker; transactions::listing::describe;
+    ListTransactionsRequest             66 [0..=2]                 Broker; transactions::listing::list;
+    AllocateProducerIdsRequest          67 [0..=0]                 Controller; transactions::producers::allocate_producer_ids;
+    ConsumerGroupHeartbeatRequest       68 [0..=1]                 Broker; groups::consumer::heartbeat;
+    ConsumerGroupDescribeRequest        69 [0..=1]                 Broker; groups::consumer::describe;
+    ControllerRegistrationRequest       70 [0..=0]                 Controller; cluster::registration::register_controller;
+    AssignReplicasToDirsRequest         73 [0..=0]                 Controller; cluster::replica_changes::assign_to_dirs;
+    ListConfigResourcesRequest          74 [0..=1]                 Broker; admin::configs::list_resources;
+    DescribeTopicPartitionsRequest      75 [0..=0]                 Broker; cluster::metadata::describe_topic_partitions;
+    VoterMessageRequest              16962 [0..=0]                 Controller; cluster::metadata_log::voter_message;
+}
+
+/// ApiVersions lists this table.
+async fn api_versions(
+    ctx: NodeContext,
+    request: Arc<ApiVersionsRequest>,
+) -> Result<Reply<ApiVersionsResponse>, Refusal> {
+    versions::api_versions(APIS, &ctx, &request).map(Reply::from)
+}
+
+/// An Envelope contains a request of another API in this table.
+async fn open_envelope(
+    ctx: ControllerContext,
+    request: Arc<EnvelopeRequest>,
+) -> Result<Reply<EnvelopeResponse>, Refusal> {
+    envelope::open(APIS, &ctx, &request).await.map(Reply::from)
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use kafka_protocol::protocol::Decodable;
+
+    use super::*;
+    use crate::api::serve::{EncodeResponse, Refuse};
+    use crate::protocol::error::ErrorCode;
+
+    #[test]
+    fn apis_are_sorted_by_key() {
+        assert!(APIS.is_sorted_by(|api, next| api.key < next.key));
+    }
+
+    /// Decodes a request and encodes its refusal; false if the bytes are no request.
+    pub(super) fn encodes_a_refusal<R>(bytes: &[u8], version: i16) -> bool
+    where
+        R: Decodable + Refuse<Response: EncodeResponse>,
+    {
+        let mut bytes = Bytes::copy_from_slice(bytes);
+        let Ok(request) = R::decode(&mut bytes, version) else {
+            return false;
+        };
+        let refusal = Refusal::new(ErrorCode::InvalidRequest, "no");
+        let encoded = request.refuse(version, &refusal).encode_frame(7, version);
+        let name = std::any::type_name::<R>();
+        assert!(encoded.is_ok(), "{name} v{version}: {:?}", encoded.err());
+        true
+    }
+
+    #[test]
+    fn every_request_has_an_encodable_refusal_in_every_version() {
+        for api in APIS {
+            for version in api.min..=api.max {
+                let mut read = 0;
+                for seed in 0..400 {
+                    read += u32::from((api.refuses)(&small_bytes(seed), version));
+                }
+                let name = api.name();
+                assert!(read > 0, "{name} v{version}: no bytes are a request");
+            }
+        }
+    }
+
+    /// Pseudo-random bytes from 0 to 2. They often decode as requests, since they are short counts,
+    /// short strings and nulls.
+    fn small_bytes(seed: u64) -> Vec<u8> {
+        const CHOICE: [u8; 8] = [0, 0, 0, 0, 1, 1, 2, 2];
+        let mut state = seed;
+        let next = || {
+            // The linear congruential generator of Knuth's MMIX; only its upper bits are used.
+            state = state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1_442_695_040_888_963_407);
+            CHOICE[usize::try_from(state >> 61).expect("below 8")]
+        };
+        std::iter::repeat_with(next).take(160).collect()
+    }
+}
