@@ -17,7 +17,8 @@ use super::resume_points::LogPosition;
 impl Log {
     pub(super) fn write_snapshot(&mut self, offset: i64) -> Result<(), Fault> {
         let disk = self.cache.disk();
-        let written = snapshot::write_producers(disk, &self.dir, offset, &self.producers)?;
+        let producers = self.producers.stored_producers();
+        let written = snapshot::write_producers(disk, &self.dir, offset, &producers)?;
         if let Some(path) = written {
             self.flush.add_snapshot(path);
         }

@@ -5,17 +5,10 @@ use std::sync::Arc;
 
 use tracing::error;
 
-use super::LogDirs;
 use super::log_dir::{CheckpointedOffsets, DeletedDir, LogDir, PartitionDir};
+use super::manager::{DamagedLog, LogDirs};
 use crate::base::{DirectoryId, TopicId, TopicPartition};
 use crate::log::fault::Fault;
-
-/// A log that is not available because files are corrupt or missing.
-#[derive(Debug)]
-pub(super) struct DamagedLog {
-    partition_dir: PartitionDir,
-    pub(super) dir: Arc<LogDir>,
-}
 
 impl LogDirs {
     /// Logs an error for a log that cannot be opened, and registers it as damaged. Its files are

@@ -13,7 +13,7 @@
 use std::sync::Arc;
 
 use super::log_dir::{DeletedDir, LogDir, NewLog, PartitionDir};
-use super::{LogDirs, LogHandle, entries};
+use super::manager::{LogDirs, LogHandle, entries};
 use crate::base::TopicPartition;
 use crate::log::config::LogConfig;
 use crate::log::fault::Fault;

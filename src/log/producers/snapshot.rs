@@ -4,7 +4,6 @@
 
 use std::path::{Path, PathBuf};
 
-use super::Producers;
 use crate::log::fault::{Fault, WithPath};
 use crate::log::layout::{self, SegmentFile};
 use crate::os::disk::{Disk, OpenMode};
@@ -35,12 +34,12 @@ pub(in crate::log) fn write_producers(
     disk: Disk,
     dir: &Path,
     offset: i64,
-    producers: &Producers,
+    producers: &[StoredProducer],
 ) -> Result<Option<PathBuf>, Fault> {
     if offset == 0 {
         return Ok(None);
     }
-    let bytes = encode_snapshot(&producers.stored_producers());
+    let bytes = encode_snapshot(producers);
     write_bytes(disk, dir, offset, &bytes).map(Some)
 }
 

@@ -7,10 +7,12 @@
 //! from the start of that segment. File changes that the crash interrupted are first undone or
 //! completed.
 //!
+//! - [`options`]: what is known of a log before it is opened
 //! - [`epochs`]: fits the stored leader epochs to the records
 //! - [`start_position`]: finds the position from which a recovery starts
 
 mod epochs;
+mod options;
 mod start_position;
 
 #[cfg(test)]
@@ -35,12 +37,11 @@ use super::checkpoint::{self, LEADER_EPOCHS};
 use super::clean::swap;
 use super::config::LogConfig;
 use super::fault::{Fault, WithPath};
-use super::file_cache::{FileCache, LazyFile};
+use super::file_cache::LazyFile;
 use super::flush_state;
 use super::layout::{self, FileName, SegmentFile};
 use super::leader_epochs::LeaderEpochs;
 use super::log::{Log, PendingCreation};
-
 use super::producers::snapshot;
 use super::producers::{CompletedTxn, Producers};
 use super::read::SharedState;
@@ -53,9 +54,11 @@ use super::segment::scan::{
     ScannedBatch,
 };
 use super::segment::{AppendedBatch, Segment};
-use crate::base::{LeaderEpoch, TopicId, TopicPartition};
+use crate::base::{LeaderEpoch, TopicId};
 use crate::protocol::records::batch::BadBatch;
 use start_position::RecoveryStart;
+
+pub(crate) use options::LogOpenOptions;
 
 /// Larger batches are skipped by a new read at the next header, smaller ones are read through.
 const SKIPPED_BATCH_BYTES: u64 = 4 * SEARCH_CHUNK_BYTES as u64;
@@ -63,21 +66,6 @@ const SKIPPED_BATCH_BYTES: u64 = 4 * SEARCH_CHUNK_BYTES as u64;
 const PROGRESS_BYTES: u64 = 16 << 20;
 
 type Segments = Vec<Arc<Segment>>;
-
-#[derive(Clone, Debug)]
-pub(crate) struct LogOpenOptions {
-    pub(crate) partition: TopicPartition,
-    pub(crate) dir: PathBuf,
-    pub(crate) cache: Arc<FileCache>,
-    pub(crate) config: Arc<LogConfig>,
-    /// Whether the log directory was closed in order.
-    pub(crate) had_clean_shutdown: bool,
-    /// The checkpointed recovery point. If it is unknown: 0 after a crash, otherwise `i64::MAX`.
-    pub(crate) recovery_point: i64,
-    /// The checkpointed log start offset; 0 if it is unknown.
-    pub(crate) log_start_offset: i64,
-    pub(crate) now_ms: i64,
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RecoveryProgress {
@@ -510,7 +498,7 @@ fn recover_segments(
                 disk,
                 &options.dir,
                 base,
-                &recovery.producers,
+                &recovery.producers.stored_producers(),
             )?);
         }
         recovery.next_segment_offset = segments
@@ -726,15 +714,8 @@ fn load_producers(
         segments,
         snapshots,
         offset_range,
-        producer_expiration_deadline(options),
+        options.producer_expiration_deadline(),
     )
-}
-
-/// The time before which idle producers have expired.
-fn producer_expiration_deadline(options: &LogOpenOptions) -> i64 {
-    options
-        .now_ms
-        .saturating_sub(options.config.producer_id_expiration_ms)
 }
 
 /// Finds the log end offset after an orderly stop: the offset after the last batch, whatever the

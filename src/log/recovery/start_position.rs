@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{LogOpenOptions, producer_expiration_deadline};
+use super::options::LogOpenOptions;
 use crate::log::config::LogConfig;
 use crate::log::fault::{Fault, WithPath};
 use crate::log::layout::{self, SegmentFile};
@@ -57,7 +57,7 @@ pub(super) fn find_recovery_start(
             && let Some((position, last_indexed)) =
                 find_end_below(segment, *offset, &options.config)?
         {
-            let mut producers = Producers::load(stored, producer_expiration_deadline(options));
+            let mut producers = Producers::load(stored, options.producer_expiration_deadline());
             if !producers.is_empty() {
                 producers.restore_recent_batches(recent_producers_before(segment, position)?);
             }
