@@ -9,10 +9,18 @@
 //! - [`validator`]: checks a batch before a leader appends it
 //! - [`rejection`]: why a batch is not appended
 //! - [`prepare`]: stores directory, topic id and leader epoch before a batch
-//! - [`roll`], [`flush`], [`truncate`], [`retention`]: further operations of a log
-//! - [`config`], [`leader_epochs`], [`producers`]: its options and its state
-//! - [`active_segment`], [`flush_state`], [`resume_points`]: what its files do not contain
-//! - [`segment`], [`index`]: the files that a log consists of
+//! - [`roll`]: starts a new segment
+//! - [`flush`]: makes appended batches durable
+//! - [`truncate`]: removes the newest batches
+//! - [`retention`]: removes the oldest segments
+//! - [`config`]: its options
+//! - [`leader_epochs`]: the first offset of each leader epoch
+//! - [`producers`]: the sequences and open transactions of its producers
+//! - [`active_segment`]: the state of the segment that is appended to
+//! - [`flush_state`]: what is not durable yet
+//! - [`resume_points`]: positions from which a recovery can start
+//! - [`segment`]: one file of batches with its indexes
+//! - [`index`]: the indexes of offsets, times and aborted transactions
 //! - [`recovery`]: opens a log, after an orderly stop or a crash
 //! - [`gaps`]: missing offsets that a power loss may have caused
 //! - [`rebuild_producers`]: restores the state of producers from snapshots and batches
@@ -21,7 +29,8 @@
 //! Around it:
 //!
 //! - [`dirs`]: the log directories of a node
-//! - [`layout`], [`checkpoint`]: the names of files and directories, and small files of offsets
+//! - [`layout`]: the names of files and directories
+//! - [`checkpoint`]: small files of offsets
 //! - [`file_cache`]: limits the number of open files
 //! - [`fault`]: errors of the disk, and corrupt files
 

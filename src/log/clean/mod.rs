@@ -3,7 +3,8 @@
 //! - [`cleanable`]: whether a log should be compacted, and which part of it
 //! - [`cleaner`]: compacts one log
 //! - [`offset_map`]: the newest offset of each key, in bounded memory
-//! - [`filter`]: the records of a batch that are kept; [`upgrade`]: the same for formats 0 and 1
+//! - [`filter`]: the records of a batch that are kept
+//! - [`upgrade`]: the same for formats 0 and 1
 //! - [`cleaned_txns`]: aborted transactions, and how long their markers are needed
 //! - [`swap`]: replaces the old segments with the compacted one, safe against crashes
 
