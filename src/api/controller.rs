@@ -23,7 +23,7 @@ pub(crate) struct ControllerServices {
 }
 
 /// How a request has reached the controller.
-pub(super) enum Origin {
+pub(super) enum RequestOrigin {
     Connection,
     /// This node has sent the request to itself.
     ThisNode,
@@ -36,7 +36,7 @@ pub(super) enum Origin {
 /// The context of a request to a controller.
 pub(super) struct ControllerContext {
     pub(super) controller: Arc<ControllerServices>,
-    pub(super) origin: Origin,
+    pub(super) origin: RequestOrigin,
     pub(super) common: NodeContext,
 }
 
@@ -58,8 +58,8 @@ impl ControllerContext {
     /// Refuses the request unless its sender may act as a node of the cluster.
     pub(super) fn authorize_node(&self) -> Result<(), Refusal> {
         match self.origin {
-            Origin::ThisNode => Ok(()),
-            Origin::Connection | Origin::Forwarded { .. } => {
+            RequestOrigin::ThisNode => Ok(()),
+            RequestOrigin::Connection | RequestOrigin::Forwarded { .. } => {
                 self.authorize_on_cluster(Operation::ClusterAction)
             }
         }
@@ -74,7 +74,7 @@ impl ControllerContext {
             Err(refusal) if refusal.code == ErrorCode::NotController => Err(self.not_controller()),
             reply => reply,
         }?;
-        if matches!(self.origin, Origin::Connection) {
+        if matches!(self.origin, RequestOrigin::Connection) {
             let end = *self.node.quorum.high_watermark().borrow();
             wait_until_applied(&self.controller.applied, end).await;
         }
@@ -83,7 +83,7 @@ impl ControllerContext {
 
     /// The refusal of a controller that is not active, which a forwarding broker gets as well.
     pub(super) fn not_controller(&self) -> Refusal {
-        if let Origin::Forwarded { was_inactive } = &self.origin {
+        if let RequestOrigin::Forwarded { was_inactive } = &self.origin {
             was_inactive.store(true, Ordering::Relaxed);
         }
         let message = match self.active_controller() {

@@ -8,7 +8,7 @@ use tracing::debug;
 
 use super::admin::loggers::REQUEST_LOG_TARGET;
 use super::context::{BrokerServices, NodeContext, NodeServices, RequestContext};
-use super::controller::{ControllerContext, ControllerServices, Origin};
+use super::controller::{ControllerContext, ControllerServices, RequestOrigin};
 use super::definition::{API_VERSIONS_KEY, Api, METADATA_KEY, find_api};
 use super::serve::{EncodeResponse, ReceivedRequest, ReplyFuture};
 use super::versions;
@@ -39,7 +39,7 @@ pub(super) fn call_controller(
     apis: &[Api],
     controller: &Arc<ControllerServices>,
     session: &Arc<Session>,
-    origin: Origin,
+    origin: RequestOrigin,
     frame: Bytes,
 ) -> ReplyFuture {
     match accept_request(apis, &controller.node, session, frame, |api| {

@@ -9,7 +9,7 @@ use bytes::{Buf, Bytes};
 use kafka_protocol::messages::{DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse};
 use tracing::warn;
 
-use super::controller::{ControllerContext, Origin};
+use super::controller::{ControllerContext, RequestOrigin};
 use super::definition::{Api, find_api};
 use super::dispatch::call_controller;
 use super::serve::response_bytes;
@@ -48,7 +48,7 @@ pub(super) async fn open(
         ..Session::clone(&ctx.session)
     });
     let was_inactive = Arc::new(AtomicBool::new(false));
-    let origin = Origin::Forwarded {
+    let origin = RequestOrigin::Forwarded {
         was_inactive: was_inactive.clone(),
     };
     let reply = call_controller(

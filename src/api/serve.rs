@@ -10,7 +10,7 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, StrBytes};
 use tracing::error;
 
 use super::context::NodeContext;
-use super::throttle::{ThrottledResponse, Throttler};
+use super::throttle::{ClientThrottle, ThrottledResponse};
 use crate::net::{CloseConnection, EncodedReply};
 use crate::protocol::chunk::{Chunk, Chunks};
 use crate::protocol::error::Refusal;
@@ -109,7 +109,7 @@ where
     let version = context.version;
     let client_id = context.client_id.clone();
     let correlation_id = call.correlation_id;
-    let throttler = Throttler::new(&context);
+    let throttle = ClientThrottle::new(&context);
     let decoded = request::decode::<R>(&call.body, version);
     // The decoded request refers to the parts of the frame that it needs; the rest can be freed.
     drop(call.body);
@@ -130,8 +130,8 @@ where
     };
     let (response, allows_pipelining) = match reply {
         Reply::Now(mut response) => {
-            if let Some(throttler) = throttler {
-                throttler.request_handled(Some(&mut response));
+            if let Some(throttle) = throttle {
+                throttle.request_handled(Some(&mut response));
             }
             return encode_response::<R, T>(response, correlation_id, version, client_id)
                 .map(EncodedReply::Now);
@@ -139,8 +139,8 @@ where
         Reply::Pending(response) => (response, call.allows_pipelining),
         Reply::PendingInOrder(response) => (response, false),
         Reply::NoResponse => {
-            if let Some(throttler) = throttler {
-                throttler.request_handled(None::<&mut T>);
+            if let Some(throttle) = throttle {
+                throttle.request_handled(None::<&mut T>);
             }
             return Ok(EncodedReply::NoResponse);
         }
@@ -149,8 +149,8 @@ where
     Ok(EncodedReply::Pending {
         response: Box::pin(async move {
             let mut response = response.await;
-            if let Some(throttler) = throttler {
-                throttler.request_handled(Some(&mut response));
+            if let Some(throttle) = throttle {
+                throttle.request_handled(Some(&mut response));
             }
             encode_response::<R, T>(response, correlation_id, version, client_id)
         }),

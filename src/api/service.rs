@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
 use super::context::BrokerServices;
-use super::controller::{ControllerServices, Origin};
+use super::controller::{ControllerServices, RequestOrigin};
 use super::dispatch::{call_broker, call_controller};
 use super::serve::{self, ReplyFuture};
 use super::table::APIS;
@@ -34,7 +34,7 @@ impl Service for ApiDispatcher {
         match self {
             Self::Broker(broker) => call_broker(APIS, broker, session, frame),
             Self::Controller(controller) => {
-                call_controller(APIS, controller, session, Origin::Connection, frame)
+                call_controller(APIS, controller, session, RequestOrigin::Connection, frame)
             }
         }
     }
@@ -73,7 +73,7 @@ impl LocalController for LocalDispatcher {
             APIS,
             &self.controller,
             &self.session,
-            Origin::ThisNode,
+            RequestOrigin::ThisNode,
             request,
         );
         Box::pin(serve::response_bytes(reply))

@@ -95,13 +95,13 @@ impl ThrottledResponse for FetchResponseFrame {
 }
 
 /// Throttles the client of one request.
-pub(super) struct Throttler {
+pub(super) struct ClientThrottle {
     quotas: Arc<dyn Quotas>,
     session: Arc<Session>,
     client_id: Option<StrBytes>,
 }
 
-impl Throttler {
+impl ClientThrottle {
     /// Returns `None` if no quota is enforced, so that requests then pay nothing for quotas.
     pub(super) fn new(ctx: &NodeContext) -> Option<Box<Self>> {
         let quotas = ctx.node.quotas.as_ref()?;

@@ -16,8 +16,7 @@ use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::compress::Compression;
 use crate::protocol::records::control::ControlRecord;
 use crate::replica::fault::PartitionFault;
-use crate::replica::partition::commit;
-use crate::replica::partition::{self, Partition};
+use crate::replica::partition::{LeaderAppendError, Partition, commit};
 use crate::replica::{RejectionReason, TransactionVerification};
 
 /// The base sequence of transaction markers (`RecordBatch.NO_SEQUENCE`).
@@ -130,22 +129,22 @@ impl<R: StoredRecord> PartitionJournal<R> {
         Ok((batch, count))
     }
 
-    fn not_appended(&self, why: &partition::NotAppended) -> NotAppended {
+    fn not_appended(&self, why: &LeaderAppendError) -> NotAppended {
         if let Some(code) = producer_error(why) {
             return NotAppended::Refused(code);
         }
         match why {
-            partition::NotAppended::Rejected(rejection) => {
+            LeaderAppendError::Rejected(rejection) => {
                 let partition = &self.partition.name;
                 tracing::error!(%partition, ?rejection, "the log rejected records of a coordinator");
                 NotAppended::Refused(ErrorCode::UnknownServerError)
             }
-            partition::NotAppended::Unavailable(_)
+            LeaderAppendError::Unavailable(_)
                 if self.partition.check_leader(self.epoch.0).is_err() =>
             {
                 NotAppended::LeadershipLost
             }
-            partition::NotAppended::Unavailable(fault) => NotAppended::Refused(client_error(fault)),
+            LeaderAppendError::Unavailable(fault) => NotAppended::Refused(client_error(fault)),
         }
     }
 }
@@ -173,8 +172,8 @@ pub(super) fn client_error(fault: &PartitionFault) -> ErrorCode {
 }
 
 /// The error code for records or a marker that the state of their producer does not allow.
-pub(super) fn producer_error(why: &partition::NotAppended) -> Option<ErrorCode> {
-    if let partition::NotAppended::Rejected(rejection) = why
+pub(super) fn producer_error(why: &LeaderAppendError) -> Option<ErrorCode> {
+    if let LeaderAppendError::Rejected(rejection) = why
         && let RejectionReason::Producer(fault) = rejection.reason
     {
         return Some(fault.into());

@@ -32,7 +32,7 @@ use crate::protocol::tags;
 use crate::replica::TransactionVerification;
 use crate::replica::fault::PartitionFault;
 use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::NotAppended;
+use crate::replica::partition::LeaderAppendError;
 use crate::replica::partition::commit;
 
 /// The delay between two attempts doubles between these bounds.
@@ -197,7 +197,7 @@ impl MarkerWriter {
             .await
         {
             Ok(end) => end,
-            Err(NotAppended::Unavailable(fault)) => return Err(retriable_error(fault)),
+            Err(LeaderAppendError::Unavailable(fault)) => return Err(retriable_error(fault)),
             Err(rejected) => {
                 return Err(producer_error(&rejected).unwrap_or(ErrorCode::KafkaStorageError));
             }

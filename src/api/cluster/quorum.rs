@@ -19,7 +19,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use crate::api::context::RequestContext;
-use crate::api::controller::{ControllerContext, Origin};
+use crate::api::controller::{ControllerContext, RequestOrigin};
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::{error_message, to_str_bytes};
 use crate::base::NodeId;
@@ -71,7 +71,7 @@ pub(in crate::api) async fn describe_quorum(
     let quorum = ctx.node.quorum.clone();
     let description = tasks::spawn_blocking(move || quorum.describe()).await;
     let description = description.map_err(|_| ErrorCode::UnknownServerError)?;
-    if description.is_none() && matches!(ctx.origin, Origin::Forwarded { .. }) {
+    if description.is_none() && matches!(ctx.origin, RequestOrigin::Forwarded { .. }) {
         return Err(ctx.not_controller());
     }
     let topics = request.topics.iter().map(|topic| {

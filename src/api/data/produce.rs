@@ -36,7 +36,7 @@ use crate::protocol::records::batch::{self, BatchHeader};
 use crate::protocol::records::compress::Codec;
 use crate::replica::fault::PartitionFault;
 use crate::replica::partition::commit;
-use crate::replica::partition::{NotAppended, Partition};
+use crate::replica::partition::{LeaderAppendError, Partition};
 use crate::security::acl::{Operation, Resource};
 
 fn carries_topic_ids(version: i16) -> bool {
@@ -126,11 +126,11 @@ impl From<Rejection> for PartitionFailure {
     }
 }
 
-impl From<NotAppended> for PartitionFailure {
-    fn from(error: NotAppended) -> Self {
+impl From<LeaderAppendError> for PartitionFailure {
+    fn from(error: LeaderAppendError) -> Self {
         match error {
-            NotAppended::Rejected(rejection) => (*rejection).into(),
-            NotAppended::Unavailable(fault) => fault.into(),
+            LeaderAppendError::Rejected(rejection) => (*rejection).into(),
+            LeaderAppendError::Unavailable(fault) => fault.into(),
         }
     }
 }
@@ -262,9 +262,9 @@ fn must_wait_for_commit(acks: i16, batch: &AppendedBatch) -> bool {
 }
 
 /// The name or the id of a topic, whichever the request uses, and a partition index.
-type PartitionKey<'a> = (&'a str, uuid::Uuid, i32);
+type RequestedKey<'a> = (&'a str, uuid::Uuid, i32);
 
-fn partition_key(topic: &TopicProduceData, index: i32, version: i16) -> PartitionKey<'_> {
+fn partition_key(topic: &TopicProduceData, index: i32, version: i16) -> RequestedKey<'_> {
     if carries_topic_ids(version) {
         ("", topic.topic_id, index)
     } else {
@@ -277,7 +277,7 @@ fn partition_key(topic: &TopicProduceData, index: i32, version: i16) -> Partitio
 fn last_positions(
     request: &ProduceRequest,
     version: i16,
-) -> HashMap<PartitionKey<'_>, (usize, usize)> {
+) -> HashMap<RequestedKey<'_>, (usize, usize)> {
     let mut last = HashMap::new();
     if let [topic] = &request.topic_data[..]
         && topic.partition_data.len() == 1

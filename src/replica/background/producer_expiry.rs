@@ -64,7 +64,7 @@ mod tests {
     use crate::log::rejection::{ProducerFault, RejectionReason};
     use crate::log::testkit::{batch, producer_batch};
     use crate::os::disk::TempDir;
-    use crate::replica::partition::NotAppended;
+    use crate::replica::partition::LeaderAppendError;
     use crate::replica::testkit::leader;
 
     #[tokio::test]
@@ -86,7 +86,7 @@ mod tests {
         append(producer_batch(7, 0, 1, false)).await.unwrap();
         assert!(is_scheduled());
         let far = append(producer_batch(7, 500, 1, false)).await;
-        let Err(NotAppended::Rejected(far)) = far else {
+        let Err(LeaderAppendError::Rejected(far)) = far else {
             panic!("{far:?}");
         };
         let out_of_order = RejectionReason::Producer(ProducerFault::OutOfOrderSequence);

@@ -35,5 +35,5 @@ mod leadership_test;
 
 pub(super) use self::partition::INLINE_BYTES;
 pub(crate) use self::partition::{
-    FetchIsolation, LogOffsetSnapshot, NotAppended, Partition, Removal,
+    FetchIsolation, LeaderAppendError, LogOffsetSnapshot, Partition, Removal,
 };

@@ -84,14 +84,14 @@ pub(crate) enum Removal {
 }
 
 #[derive(Debug)]
-pub(crate) enum NotAppended {
+pub(crate) enum LeaderAppendError {
     /// The batch is invalid. The rejection goes to the client.
     Rejected(Box<Rejection>),
     /// This node cannot append to the partition now.
     Unavailable(PartitionFault),
 }
 
-impl From<PartitionFault> for NotAppended {
+impl From<PartitionFault> for LeaderAppendError {
     fn from(fault: PartitionFault) -> Self {
         Self::Unavailable(fault)
     }
@@ -458,7 +458,7 @@ impl Partition {
         is_compressed: bool,
         verification: TransactionVerification,
         requires_min_isr: bool,
-    ) -> Result<LogAppendInfo, NotAppended> {
+    ) -> Result<LogAppendInfo, LeaderAppendError> {
         let role = self.check_leader(-1)?;
         self.append_as_leader(
             role,
@@ -478,7 +478,7 @@ impl Partition {
         epoch: LeaderEpoch,
         records: Bytes,
         verification: TransactionVerification,
-    ) -> Result<i64, NotAppended> {
+    ) -> Result<i64, LeaderAppendError> {
         let role = self.check_leader(epoch.0)?;
         self.append_as_leader(
             role,
@@ -499,7 +499,7 @@ impl Partition {
         epoch: LeaderEpoch,
         records: &Bytes,
         verification: TransactionVerification,
-    ) -> Option<Result<(), NotAppended>> {
+    ) -> Option<Result<(), LeaderAppendError>> {
         let role = match self.check_leader(epoch.0) {
             Ok(role) => role,
             Err(fault) => return Some(Err(fault.into())),
@@ -532,7 +532,7 @@ impl Partition {
         origin: AppendOrigin,
         verification: TransactionVerification,
         requires_min_isr: bool,
-    ) -> Result<LogAppendInfo, NotAppended> {
+    ) -> Result<LogAppendInfo, LeaderAppendError> {
         if requires_min_isr && !role.has_min_isr() {
             return Err(PartitionFault::NotEnoughReplicas.into());
         }
@@ -564,7 +564,7 @@ impl Partition {
         &self,
         records: &Bytes,
         origin: AppendOrigin,
-    ) -> Result<ValidatedBatch, NotAppended> {
+    ) -> Result<ValidatedBatch, LeaderAppendError> {
         let rules = ValidationContext {
             config: &self.reader.config(),
             origin,
@@ -572,7 +572,8 @@ impl Partition {
             now_ms: clock::wall_ms(),
             log_start_offset: self.reader.log_start_offset(),
         };
-        validator::validate_batch(records, &rules).map_err(|no| NotAppended::Rejected(Box::new(no)))
+        validator::validate_batch(records, &rules)
+            .map_err(|no| LeaderAppendError::Rejected(Box::new(no)))
     }
 
     fn append_locked(
@@ -582,7 +583,7 @@ impl Partition {
         origin: AppendOrigin,
         verification: TransactionVerification,
         role: &LeaderAndIsr,
-    ) -> Result<LogAppendInfo, NotAppended> {
+    ) -> Result<LogAppendInfo, LeaderAppendError> {
         // The leader may have changed while this append waited for the lock.
         if self.leadership().state().leader_epoch != role.leader_epoch || self.is_removed() {
             return Err(PartitionFault::NotLeader.into());
@@ -604,7 +605,7 @@ impl Partition {
                 self.after_append(&appended);
                 Ok(appended)
             }
-            Err(AppendError::Rejected(rejection)) => Err(NotAppended::Rejected(rejection)),
+            Err(AppendError::Rejected(rejection)) => Err(LeaderAppendError::Rejected(rejection)),
             Err(AppendError::Fault(fault)) => Err(self.write_failed(fault).into()),
         }
     }

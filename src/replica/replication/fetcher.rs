@@ -55,7 +55,7 @@ pub(super) struct FetcherId {
 pub(super) type AssignedPartitions = BTreeMap<PartitionKey, (Arc<Partition>, LeaderEpoch)>;
 
 /// The work of a fetcher, which ends when the sender of its assignments is dropped.
-pub(super) struct Assignment {
+pub(super) struct FetcherAssignment {
     pub(super) partitions: AssignedPartitions,
     pub(super) metadata_version: MetadataVersion,
 }
@@ -66,7 +66,7 @@ pub(super) struct Fetcher {
     manager: Arc<ReplicaManager>,
     config: FetcherConfig,
     connector: NodeConnector,
-    assignment: watch::Receiver<Assignment>,
+    assignment: watch::Receiver<FetcherAssignment>,
     metadata_version: MetadataVersion,
     partitions: BTreeMap<PartitionKey, Followed>,
     connection: Option<Connection>,
@@ -94,7 +94,7 @@ impl Followed {
 impl Fetcher {
     pub(super) fn new(
         id: FetcherId,
-        mut assignment: watch::Receiver<Assignment>,
+        mut assignment: watch::Receiver<FetcherAssignment>,
         config: FetcherConfig,
         connector: NodeConnector,
         manager: Arc<ReplicaManager>,
@@ -366,7 +366,7 @@ impl Fetcher {
 /// Waits until no partition needs the current request, or a new partition would have to wait while
 /// the leader holds it.
 async fn until_abandoned(
-    mut assignment: watch::Receiver<Assignment>,
+    mut assignment: watch::Receiver<FetcherAssignment>,
     current: &BTreeMap<PartitionKey, Followed>,
     is_held: bool,
 ) {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tracing::error;
 
-use super::fetcher::{AssignedPartitions, Assignment, Fetcher, FetcherId};
+use super::fetcher::{AssignedPartitions, Fetcher, FetcherAssignment, FetcherId};
 use crate::base::NodeId;
 use crate::client::{ControllerChannel, NodeConnector};
 use crate::metadata::image::MetadataImage;
@@ -52,7 +52,7 @@ struct Fetchers {
     config: FetcherConfig,
     connector: NodeConnector,
     tasks: Tasks,
-    running: BTreeMap<FetcherId, watch::Sender<Assignment>>,
+    running: BTreeMap<FetcherId, watch::Sender<FetcherAssignment>>,
 }
 
 impl Fetchers {
@@ -67,7 +67,7 @@ impl Fetchers {
 
     fn assign_partitions(&mut self, image: &MetadataImage) {
         let metadata_version = image.features.metadata_version();
-        let assignment = |partitions| Assignment {
+        let assignment = |partitions| FetcherAssignment {
             partitions,
             metadata_version,
         };

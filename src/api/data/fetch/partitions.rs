@@ -10,7 +10,7 @@ use super::client::FetchClient;
 use super::version::carries_topic_ids;
 use crate::api::context::RequestContext;
 use crate::api::state::fetch_session::requested::{
-    FetchPosition, PartitionKey, RequestedPartition, TopicKey,
+    FetchPosition, RequestedKey, RequestedPartition, TopicKey,
 };
 use crate::base::TopicId;
 use crate::protocol::error::ErrorCode;
@@ -51,7 +51,7 @@ pub(super) fn requested_partitions(
             let index = partition.partition;
             let topic = key.clone();
             let partition = RequestedPartition {
-                key: PartitionKey { topic, index },
+                key: RequestedKey { topic, index },
                 topic_name: name.clone(),
                 position: fetch_position(partition),
             };

@@ -22,7 +22,7 @@ use crate::os::random;
 use crate::protocol::error::ErrorCode;
 use crate::replica::partition::Partition;
 use parked::{Parked, ParkedChanges};
-use requested::{PartitionKey, RequestedPartition};
+use requested::{RequestedKey, RequestedPartition};
 
 /// An unused session may be evicted after this time. A session in use may be evicted once it is
 /// this old, for one with more partitions.
@@ -69,7 +69,7 @@ pub(in crate::api) struct FetchSession {
     id: i32,
     epoch: i32,
     uses_topic_ids: bool,
-    positions: HashMap<PartitionKey, u64>,
+    positions: HashMap<RequestedKey, u64>,
     /// The partitions in reading order; one that returned records moves to the end.
     partitions: BTreeMap<u64, CachedPartition>,
     /// The rest of the partitions, which requests skip.
@@ -290,7 +290,7 @@ impl FetchSession {
     fn update_partitions(
         &mut self,
         requested: &[RequestedPartition],
-        forgotten: impl Iterator<Item = PartitionKey>,
+        forgotten: impl Iterator<Item = RequestedKey>,
     ) {
         for requested in requested {
             let position = self.positions.get(&requested.key);
@@ -330,7 +330,7 @@ impl FetchSession {
     }
 
     /// Lets later requests of a follower skip a partition, if all its records are fetched and committed.
-    pub(in crate::api) fn park_if_idle(&mut self, key: &PartitionKey, replica: &Partition) {
+    pub(in crate::api) fn park_if_idle(&mut self, key: &RequestedKey, replica: &Partition) {
         let position = self.positions.get(key);
         let Some((position, cached)) = position.and_then(|at| self.partitions.remove_entry(at))
         else {
@@ -355,7 +355,7 @@ impl FetchSession {
     /// A partition with records moves to the end, so that it does not starve others.
     pub(in crate::api) fn must_send(
         &mut self,
-        key: &PartitionKey,
+        key: &RequestedKey,
         data: &PartitionData,
         record_bytes: usize,
     ) -> bool {

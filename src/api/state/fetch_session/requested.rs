@@ -17,7 +17,7 @@ pub(in crate::api) enum TopicKey {
 
 /// The topic and index by which a fetch request refers to a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(in crate::api) struct PartitionKey {
+pub(in crate::api) struct RequestedKey {
     pub(in crate::api) topic: TopicKey,
     pub(in crate::api) index: i32,
 }
@@ -36,7 +36,7 @@ pub(in crate::api) struct FetchPosition {
 /// One partition of a fetch request, without references to the request's buffer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::api) struct RequestedPartition {
-    pub(in crate::api) key: PartitionKey,
+    pub(in crate::api) key: RequestedKey,
     /// The topic's name, even after its deletion; `None` while the topic id is unknown.
     pub(in crate::api) topic_name: Option<Arc<str>>,
     pub(in crate::api) position: FetchPosition,
@@ -56,7 +56,7 @@ impl RequestedPartition {
 pub(in crate::api) fn forgotten_partitions(
     request: &FetchRequest,
     uses_topic_ids: bool,
-) -> impl Iterator<Item = PartitionKey> {
+) -> impl Iterator<Item = RequestedKey> {
     let keys = move |topic: &ForgottenTopic| {
         let key = if uses_topic_ids {
             TopicKey::Id(TopicId(topic.topic_id.into()))
@@ -64,7 +64,7 @@ pub(in crate::api) fn forgotten_partitions(
             TopicKey::Name(topic.topic.as_str().into())
         };
         let indexes = topic.partitions.clone().into_iter();
-        indexes.map(move |index| PartitionKey {
+        indexes.map(move |index| RequestedKey {
             topic: key.clone(),
             index,
         })

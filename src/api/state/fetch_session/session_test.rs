@@ -25,7 +25,7 @@ fn scenario(slots: i32) -> Scenario {
 
 fn requested_partition(index: i32, fetch_offset: i64) -> RequestedPartition {
     RequestedPartition {
-        key: PartitionKey {
+        key: RequestedKey {
             topic: TopicKey::Name("t".into()),
             index,
         },
@@ -97,7 +97,7 @@ impl Scenario {
     }
 }
 
-fn partition_key(index: i32) -> PartitionKey {
+fn partition_key(index: i32) -> RequestedKey {
     requested_partition(index, 0).key
 }
 
