@@ -5,13 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::isr::IsrLimits;
-use crate::base::NodeId;
 use crate::config::options::{EffectiveOptions, Options};
 use crate::config::{BrokerConfig, CompressionType, OptionValues, TimestampType, TopicConfig};
 use crate::log::config::LogConfig;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::Resource;
-use crate::protocol::follower_fetch::FetchSettings;
 use crate::protocol::records::batch;
 use crate::protocol::records::compress::{Codec, Compression};
 
@@ -123,34 +121,4 @@ fn read_partition_config(
             lag_max: duration_from_ms(current.config.replica_lag_time_max_ms),
         },
     })
-}
-
-/// The options of the fetchers.
-#[derive(Clone, Copy, Debug)]
-pub(in crate::replica) struct FetcherConfig {
-    pub(in crate::replica) fetch: FetchSettings,
-    pub(in crate::replica) wait_max: Duration,
-    pub(in crate::replica) backoff_max: Duration,
-    pub(in crate::replica) timeout: Duration,
-}
-
-impl FetcherConfig {
-    pub(in crate::replica) fn new(
-        follower: NodeId,
-        broker_epoch: i64,
-        config: &BrokerConfig,
-    ) -> Self {
-        Self {
-            fetch: FetchSettings {
-                follower,
-                broker_epoch,
-                min_bytes: config.replica_fetch_min_bytes,
-                response_bytes_max: config.replica_fetch_response_max_bytes,
-                partition_bytes_max: config.replica_fetch_max_bytes,
-            },
-            wait_max: duration_from_ms(config.replica_fetch_wait_max_ms.into()),
-            backoff_max: duration_from_ms(config.replica_fetch_backoff_ms.max(1).into()),
-            timeout: duration_from_ms(config.replica_socket_timeout_ms.into()),
-        }
-    }
 }

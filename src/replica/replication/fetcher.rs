@@ -16,6 +16,7 @@ use kafka_protocol::protocol::Request;
 use tokio::sync::watch;
 use tracing::{debug, warn};
 
+use super::config::FetcherConfig;
 use super::fetch_state::{Backoff, FetchState, Truncation};
 use super::follower_append::run_blocking;
 use crate::base::{LeaderEpoch, NodeId};
@@ -27,7 +28,6 @@ use crate::replica::changed_partitions::PartitionKey;
 use crate::replica::fault::FollowerFault;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
-use crate::replica::partition::config::FetcherConfig;
 
 /// How long a new partition waits for the current response. A busy leader responds in this time,
 /// which saves a new connection.

@@ -1,6 +1,7 @@
 //! Replication: followers copy the logs of their leaders, and leaders report who is in sync.
 //!
 //! - `tasks`: starts the tasks of replication, and assigns partitions to fetchers.
+//! - `config`: the options of the fetchers.
 //! - `fetcher`: fetches from one leader.
 //! - `fetch_state`: decides when to fetch and where to truncate.
 //! - `follower_append`: stores what a follower has fetched.
@@ -10,6 +11,7 @@
 //! - `stats`: the values of metrics.
 
 mod alter_isr;
+mod config;
 mod fetch_state;
 mod fetcher;
 mod follower_append;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tracing::error;
 
+use super::config::FetcherConfig;
 use super::fetcher::{AssignedPartitions, Fetcher, FetcherAssignment, FetcherId};
 use crate::base::NodeId;
 use crate::client::{ControllerChannel, NodeConnector};
@@ -14,7 +15,6 @@ use crate::metadata::image::MetadataImage;
 use crate::os::tasks::Tasks;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
-use crate::replica::partition::config::FetcherConfig;
 
 impl ReplicaManager {
     /// Starts to fetch from leaders and to maintain the ISR of the partitions that this node leads,
