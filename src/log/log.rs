@@ -8,8 +8,6 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::active_segment::ActiveSegmentState;
 use super::config::LogConfig;
 use super::fault::{Fault, WithPath};
@@ -24,7 +22,7 @@ use super::producers::{
 use super::read::{LogReader, SharedState};
 use super::rejection::{Rejection, RejectionReason};
 use super::segment::{AppendedBatch, Segment};
-use super::validator::{self, ValidatedBatch, ValidationContext};
+use super::validator::ValidatedBatch;
 use crate::base::{LeaderEpoch, TopicId, TopicPartition};
 use crate::os::disk::with_suffix;
 use crate::protocol::records::batch::{Batch, BatchHeader};
@@ -213,30 +211,6 @@ impl Log {
 
     pub(super) fn active_segment(&self) -> &Arc<Segment> {
         self.segments.last().expect("a log has a segment")
-    }
-
-    /// Appends one batch as the leader, after validating it.
-    #[cfg_attr(
-        not(test),
-        expect(dead_code, reason = "only tests validate and append in one step")
-    )]
-    pub(crate) fn append(
-        &mut self,
-        records: &Bytes,
-        context: AppendContext,
-    ) -> Result<LogAppendInfo, AppendError> {
-        let config = self.config();
-        let checked = validator::validate_batch(
-            records,
-            &ValidationContext {
-                config: &config,
-                origin: context.origin,
-                partition: &self.partition,
-                now_ms: context.now_ms,
-                log_start_offset: self.log_start_offset(),
-            },
-        )?;
-        self.append_validated(checked, context)
     }
 
     /// Appends one batch as the leader. The batch was validated before, without locking the log.

@@ -53,8 +53,8 @@ fn recent_batches_are_located_in_memory() {
     }
     let reader = log.reader();
     for offset in 0..120 {
-        let hot = found_slice(reader.locate_in_memory(&range(offset, 120)).unwrap());
-        assert_eq!(hot.base_offset, offset - offset % 3);
+        let hot = reader.locate_in_memory(&range(offset, 120)).unwrap();
+        assert_eq!(base_offsets(hot)[0], offset - offset % 3);
     }
     let hot = |offset, upper| reader.locate_in_memory(&range(offset, upper)).unwrap();
     assert_eq!(base_offsets(hot(0, 120)).len(), 40);
@@ -84,7 +84,6 @@ fn lookups_on_disk_and_in_memory_return_the_same() {
                 (LookupResult::Empty, LookupResult::Empty) => {}
                 (LookupResult::Slice(a), LookupResult::Slice(b)) => {
                     assert_eq!((a.position, a.len), (b.position, b.len));
-                    assert_eq!(a.base_offset, b.base_offset);
                     assert_eq!(a.read().unwrap(), b.read().unwrap());
                 }
                 (a, b) => panic!("{offset} {upper}: {a:?} {b:?}"),

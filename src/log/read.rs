@@ -108,9 +108,6 @@ pub(crate) struct LogSlice {
     pub(crate) file: Arc<File>,
     pub(crate) position: u64,
     pub(crate) len: usize,
-    /// The base offset of the first batch in this range of bytes.
-    #[cfg_attr(not(test), expect(dead_code, reason = "only tests read it"))]
-    pub(crate) base_offset: i64,
     pub(crate) segment_base_offset: i64,
     segment_id: u64,
     /// The offset that the read was limited to.
@@ -708,7 +705,6 @@ fn limit_to_range(
         file,
         position: first_batch.position,
         len,
-        base_offset: first_batch.base_offset,
         segment_base_offset: segment.base_offset,
         segment_id: segment.id,
         end_offset: range.end_offset,

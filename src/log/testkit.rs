@@ -15,10 +15,11 @@ use super::config::LogConfig;
 use super::dirs::LogDirs;
 use super::dirs::log_dir::{NewLog, NodeIdentity};
 use super::file_cache::{FileCache, FileLimits};
-use super::log::{AppendContext, DeletedFiles, Log, LogAppendInfo};
+use super::log::{AppendContext, AppendError, DeletedFiles, Log, LogAppendInfo};
 use super::producers::{AppendOrigin, TransactionVerification};
 use super::read::{LogReader, LogSlice, LookupResult, ReadRange};
 use super::recovery::{self, LogOpenOptions};
+use super::validator::{self, ValidationContext};
 use crate::base::{LeaderEpoch, TopicId, TopicPartition};
 use crate::os::disk::{DirEntry, Disk, OpenMode};
 use crate::protocol::records::batch::Batches;
@@ -324,4 +325,26 @@ pub(crate) fn files_of(dir: &Path) -> Vec<(String, Vec<u8>)> {
         (entry.name, content)
     };
     Disk.list(dir).unwrap().into_iter().map(read).collect()
+}
+
+impl Log {
+    /// Appends one batch as the leader, after validating it.
+    pub(crate) fn append(
+        &mut self,
+        records: &Bytes,
+        context: AppendContext,
+    ) -> Result<LogAppendInfo, AppendError> {
+        let config = self.config();
+        let checked = validator::validate_batch(
+            records,
+            &ValidationContext {
+                config: &config,
+                origin: context.origin,
+                partition: &self.partition,
+                now_ms: context.now_ms,
+                log_start_offset: self.log_start_offset(),
+            },
+        )?;
+        self.append_validated(checked, context)
+    }
 }
