@@ -154,7 +154,7 @@ const WITH_CIRCLES: &[&str] = &[
 /// Modules that only tests compile, and that follow the rules nevertheless.
 const SIMULATION: &[&str] = &["sim", "os/sim", "os/sim_disk.rs"];
 
-/// Directories whose faults are enums, which only `api/errors.rs` turns into Kafka's error codes.
+/// Directories whose faults are enums, which only the layers above them turn into Kafka's error codes.
 const WITHOUT_ERROR_CODES: &[&str] = &["log", "replica"];
 
 /// Modules that only compute: they use no async runtime, do not wait and do not access the system.
@@ -267,6 +267,12 @@ fn modules_do_not_import_each_other_in_a_circle() {
     let circles = circles::circles(&IMPORTS).into_iter();
     let circles = circles.filter(|circle| !is_in(&circle.dir, WITH_CIRCLES));
     assert_none(circles.map(|circle| circle.to_string()));
+}
+
+#[test]
+fn every_impl_is_in_the_directory_of_its_trait_or_of_one_of_its_types() {
+    let foreign = imports::foreign_impls(&MODULES).into_iter();
+    assert_none(foreign.map(|(file, names)| format!("{file} has an impl for only {names}")));
 }
 
 #[test]

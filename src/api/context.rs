@@ -29,6 +29,7 @@ use crate::security::quota::Quotas;
 use crate::security::session::Session;
 use crate::security::tls::TlsListeners;
 
+use super::errors::partition_error;
 use super::state::creation_failures::CreationFailures;
 use super::state::fetch_session::FetchSessionCache;
 use super::state::producer_ids::ProducerIdPool;
@@ -213,7 +214,10 @@ impl RequestContext {
         let topic = topic
             .filter(|topic| topic.partitions.contains_key(&index))
             .ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        Ok(self.broker.replicas.hosted_partition(topic.id, index)?)
+        self.broker
+            .replicas
+            .hosted_partition(topic.id, index)
+            .map_err(partition_error)
     }
 
     /// The client, as DescribeGroups and ConsumerGroupDescribe show it.

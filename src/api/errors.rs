@@ -1,4 +1,6 @@
-//! Kafka's error codes for the faults of logs and partitions. Only this file knows them.
+//! Kafka's error codes for the faults of logs and partitions. The coordinators choose their own.
+//!
+//! These are functions, because lower layers could use an `impl From` without importing this file.
 //!
 //! The messages of invalid records are written by the log validator: they are answers to the
 //! producer, with the details of each record.
@@ -11,23 +13,22 @@ use crate::protocol::records::compress;
 use crate::protocol::records::record::BadRecord;
 use crate::replica::fault::{DirMoveFault, PartitionFault};
 
-impl From<PartitionFault> for ErrorCode {
-    fn from(fault: PartitionFault) -> Self {
-        match fault {
-            // A replica may be on its way to this node, or away from it. This error makes clients
-            // refresh their metadata.
-            PartitionFault::NoReplica | PartitionFault::NotLeader => Self::NotLeaderOrFollower,
-            PartitionFault::Deleted => Self::UnknownTopicOrPartition,
-            PartitionFault::FencedLeaderEpoch => Self::FencedLeaderEpoch,
-            PartitionFault::UnknownLeaderEpoch => Self::UnknownLeaderEpoch,
-            PartitionFault::NotEnoughReplicas => Self::NotEnoughReplicas,
-            PartitionFault::NotEnoughReplicasAfterAppend => Self::NotEnoughReplicasAfterAppend,
-            PartitionFault::CommitTimedOut => Self::RequestTimedOut,
-            PartitionFault::OffsetOutOfRange => Self::OffsetOutOfRange,
-            PartitionFault::Read(fault) => unreadable_log(&fault),
-            PartitionFault::Offline | PartitionFault::Write(_) => Self::KafkaStorageError,
-            PartitionFault::Panicked => Self::UnknownServerError,
-        }
+/// The error code for a failed operation on a partition.
+pub(super) fn partition_error(fault: PartitionFault) -> ErrorCode {
+    match fault {
+        // A replica may be on its way to this node, or away from it. This error makes clients
+        // refresh their metadata.
+        PartitionFault::NoReplica | PartitionFault::NotLeader => ErrorCode::NotLeaderOrFollower,
+        PartitionFault::Deleted => ErrorCode::UnknownTopicOrPartition,
+        PartitionFault::FencedLeaderEpoch => ErrorCode::FencedLeaderEpoch,
+        PartitionFault::UnknownLeaderEpoch => ErrorCode::UnknownLeaderEpoch,
+        PartitionFault::NotEnoughReplicas => ErrorCode::NotEnoughReplicas,
+        PartitionFault::NotEnoughReplicasAfterAppend => ErrorCode::NotEnoughReplicasAfterAppend,
+        PartitionFault::CommitTimedOut => ErrorCode::RequestTimedOut,
+        PartitionFault::OffsetOutOfRange => ErrorCode::OffsetOutOfRange,
+        PartitionFault::Read(fault) => unreadable_log(&fault),
+        PartitionFault::Offline | PartitionFault::Write(_) => ErrorCode::KafkaStorageError,
+        PartitionFault::Panicked => ErrorCode::UnknownServerError,
     }
 }
 
@@ -43,57 +44,53 @@ fn unreadable_log(fault: &Fault) -> ErrorCode {
     }
 }
 
-impl From<DirMoveFault> for ErrorCode {
-    fn from(fault: DirMoveFault) -> Self {
-        match fault {
-            DirMoveFault::NameTooLong => Self::InvalidTopicException,
-            DirMoveFault::UnknownDir => Self::LogDirNotFound,
-            DirMoveFault::Offline | DirMoveFault::NotStarted => Self::KafkaStorageError,
-            DirMoveFault::NoReplica => Self::ReplicaNotAvailable,
-            DirMoveFault::UnknownPartition => Self::UnknownTopicOrPartition,
-        }
+/// The error code for a replica that is not moved to another log directory.
+pub(super) fn dir_move_error(fault: DirMoveFault) -> ErrorCode {
+    match fault {
+        DirMoveFault::NameTooLong => ErrorCode::InvalidTopicException,
+        DirMoveFault::UnknownDir => ErrorCode::LogDirNotFound,
+        DirMoveFault::Offline | DirMoveFault::NotStarted => ErrorCode::KafkaStorageError,
+        DirMoveFault::NoReplica => ErrorCode::ReplicaNotAvailable,
+        DirMoveFault::UnknownPartition => ErrorCode::UnknownTopicOrPartition,
     }
 }
 
 /// The size of a batch in the oldest format without key and value (LegacyRecord.RECORD_OVERHEAD_V0).
 const RECORD_OVERHEAD_MIN: i32 = 14;
 
-impl From<&Rejection> for Refusal {
-    fn from(rejection: &Rejection) -> Self {
-        match &rejection.reason {
-            RejectionReason::NoBatch
-            | RejectionReason::SeveralBatches
-            | RejectionReason::OldFormat(_)
-            | RejectionReason::Header => ErrorCode::InvalidRecord.into(),
-            RejectionReason::UnknownFormat(magic) => {
-                let message = format!("Invalid magic found in record: {magic}");
-                Self::new(ErrorCode::CorruptMessage, message)
-            }
-            RejectionReason::Malformed(bad) => malformed_batch(bad),
-            RejectionReason::TooLarge => ErrorCode::MessageTooLarge.into(),
-            RejectionReason::LargerThanSegment => ErrorCode::RecordListTooLarge.into(),
-            RejectionReason::Unreadable(bad) => unreadable_records(bad).into(),
-            RejectionReason::InvalidRecords { total } => {
-                let message = summary_of_record_errors(&rejection.record_errors, *total);
-                Self::new(ErrorCode::InvalidRecord, message)
-            }
-            RejectionReason::InvalidTimestamps => Self::new(
-                ErrorCode::InvalidTimestamp,
-                "One or more records have been rejected due to invalid timestamp",
-            ),
-            RejectionReason::Producer(fault) => ErrorCode::from(*fault).into(),
+/// The answer to a producer whose batch is not appended.
+pub(crate) fn rejected_batch(rejection: &Rejection) -> Refusal {
+    match &rejection.reason {
+        RejectionReason::NoBatch
+        | RejectionReason::SeveralBatches
+        | RejectionReason::OldFormat(_)
+        | RejectionReason::Header => ErrorCode::InvalidRecord.into(),
+        RejectionReason::UnknownFormat(magic) => {
+            let message = format!("Invalid magic found in record: {magic}");
+            Refusal::new(ErrorCode::CorruptMessage, message)
         }
+        RejectionReason::Malformed(bad) => malformed_batch(bad),
+        RejectionReason::TooLarge => ErrorCode::MessageTooLarge.into(),
+        RejectionReason::LargerThanSegment => ErrorCode::RecordListTooLarge.into(),
+        RejectionReason::Unreadable(bad) => unreadable_records(bad).into(),
+        RejectionReason::InvalidRecords { total } => {
+            let message = summary_of_record_errors(&rejection.record_errors, *total);
+            Refusal::new(ErrorCode::InvalidRecord, message)
+        }
+        RejectionReason::InvalidTimestamps => Refusal::new(
+            ErrorCode::InvalidTimestamp,
+            "One or more records have been rejected due to invalid timestamp",
+        ),
+        RejectionReason::Producer(fault) => producer_error(*fault).into(),
     }
 }
 
-impl From<ProducerFault> for ErrorCode {
-    fn from(fault: ProducerFault) -> Self {
-        match fault {
-            ProducerFault::StaleEpoch => Self::InvalidProducerEpoch,
-            ProducerFault::OutOfOrderSequence => Self::OutOfOrderSequenceNumber,
-            ProducerFault::InvalidTransactionState => Self::InvalidTxnState,
-            ProducerFault::FencedCoordinator => Self::TransactionCoordinatorFenced,
-        }
+fn producer_error(fault: ProducerFault) -> ErrorCode {
+    match fault {
+        ProducerFault::StaleEpoch => ErrorCode::InvalidProducerEpoch,
+        ProducerFault::OutOfOrderSequence => ErrorCode::OutOfOrderSequenceNumber,
+        ProducerFault::InvalidTransactionState => ErrorCode::InvalidTxnState,
+        ProducerFault::FencedCoordinator => ErrorCode::TransactionCoordinatorFenced,
     }
 }
 
@@ -171,7 +168,7 @@ mod tests {
             (PartitionFault::Panicked, "UNKNOWN_SERVER_ERROR"),
         ];
         for (fault, code) in codes {
-            assert_eq!(ErrorCode::from(fault.clone()).name(), code, "{fault}");
+            assert_eq!(partition_error(fault.clone()).name(), code, "{fault}");
         }
     }
 
@@ -221,9 +218,9 @@ mod tests {
         ];
         for (fault, code) in faults {
             let fault = Arc::new(fault);
-            let read = ErrorCode::from(PartitionFault::Read(fault.clone()));
+            let read = partition_error(PartitionFault::Read(fault.clone()));
             assert_eq!(read.name(), code, "{fault}");
-            let written = ErrorCode::from(PartitionFault::Write(fault));
+            let written = partition_error(PartitionFault::Write(fault));
             assert_eq!(written, ErrorCode::KafkaStorageError);
         }
     }
@@ -239,9 +236,10 @@ mod tests {
             (DirMoveFault::NotStarted, "KAFKA_STORAGE_ERROR"),
         ];
         for (fault, code) in codes {
-            assert_eq!(ErrorCode::from(fault).name(), code, "{fault}");
+            assert_eq!(dir_move_error(fault).name(), code, "{fault}");
         }
     }
+
     #[test]
     fn every_rejected_batch_has_the_code_of_kafka() {
         let codes = [
@@ -288,7 +286,7 @@ mod tests {
                 record_errors: Vec::new(),
                 log_start_offset: None,
             };
-            let refusal = Refusal::from(&rejection);
+            let refusal = rejected_batch(&rejection);
             assert_eq!(refusal.code.name(), code, "{}", rejection.reason);
         }
     }

@@ -39,7 +39,7 @@ mod data;
 mod definition;
 mod dispatch;
 mod envelope;
-mod errors;
+pub(crate) mod errors;
 mod forward;
 mod groups;
 mod refusals;

@@ -17,7 +17,7 @@ use crate::protocol::records::compress::Compression;
 use crate::protocol::records::control::ControlRecord;
 use crate::replica::fault::PartitionFault;
 use crate::replica::partition::{LeaderAppendError, Partition, commit};
-use crate::replica::{RejectionReason, TransactionVerification};
+use crate::replica::{ProducerFault, RejectionReason, TransactionVerification};
 
 /// The base sequence of transaction markers (`RecordBatch.NO_SEQUENCE`).
 const NO_SEQUENCE: i32 = -1;
@@ -176,7 +176,12 @@ pub(super) fn producer_error(why: &LeaderAppendError) -> Option<ErrorCode> {
     if let LeaderAppendError::Rejected(rejection) = why
         && let RejectionReason::Producer(fault) = rejection.reason
     {
-        return Some(fault.into());
+        return Some(match fault {
+            ProducerFault::StaleEpoch => ErrorCode::InvalidProducerEpoch,
+            ProducerFault::OutOfOrderSequence => ErrorCode::OutOfOrderSequenceNumber,
+            ProducerFault::InvalidTransactionState => ErrorCode::InvalidTxnState,
+            ProducerFault::FencedCoordinator => ErrorCode::TransactionCoordinatorFenced,
+        });
     }
     None
 }

@@ -13,17 +13,18 @@ use super::read::{LookupResult, ReadRange, ReadableBytes, SegmentInfo};
 use super::recovery::{self, RecoveryProgress};
 use super::testkit::*;
 use super::validator::{self, ValidationContext};
+use crate::api::errors::rejected_batch;
 use crate::base::LeaderEpoch;
 use crate::os::disk::{Disk, TempDir};
 use crate::os::sim_disk::{self, Failure};
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::error::ErrorCode;
 use crate::protocol::records::batch::{Batch, Batches, TimestampType};
 use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::compress::{Codec, Compression};
 
 fn refused(log: &mut Log, records: &Bytes) -> ErrorCode {
     match log.append(records, client_append(0)) {
-        Err(AppendError::Rejected(rejection)) => Refusal::from(&*rejection).code,
+        Err(AppendError::Rejected(rejection)) => rejected_batch(&rejection).code,
         other => panic!("{other:?}"),
     }
 }

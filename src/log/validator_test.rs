@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 
 use super::*;
+use crate::api::errors::rejected_batch;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::records::control::ControlRecord;
 
@@ -42,7 +43,7 @@ fn with_header(bytes: &Bytes, change: impl FnOnce(&mut BatchHeader)) -> Bytes {
 
 fn refused(bytes: &Bytes, config: &LogConfig) -> (ErrorCode, Option<i64>) {
     let rejection = validate_batch(bytes, &context(config)).unwrap_err();
-    let refusal = Refusal::from(&rejection);
+    let refusal = rejected_batch(&rejection);
     assert_eq!(refusal.message, None);
     assert!(rejection.record_errors.is_empty());
     (refusal.code, rejection.log_start_offset)
@@ -59,7 +60,7 @@ fn a_request_contains_exactly_one_batch_of_magic_2() {
     let refusal = |bytes: &[u8]| {
         let rejection = check_single_batch(&Bytes::copy_from_slice(bytes)).unwrap_err();
         assert_eq!(rejection.log_start_offset, None);
-        Refusal::from(&rejection)
+        rejected_batch(&rejection)
     };
     let invalid = Refusal::from(ErrorCode::InvalidRecord);
     for bad in [&b""[..], &[1; 10], &good[..40], &good[..good.len() - 1]] {
@@ -177,14 +178,14 @@ fn a_compacted_topic_rejects_records_without_a_key() {
          RecordError(batchIndex=3, message='{words}')]"
     );
     let refusal = Refusal::new(ErrorCode::InvalidRecord, summary);
-    assert_eq!(Refusal::from(&rejection), refusal);
+    assert_eq!(rejected_batch(&rejection), refusal);
 }
 
 fn timestamp_error(bytes: &Bytes, config: &LogConfig) -> String {
     let rejection = validate_batch(bytes, &context(config)).unwrap_err();
     let message = "One or more records have been rejected due to invalid timestamp";
     let refusal = Refusal::new(ErrorCode::InvalidTimestamp, message);
-    assert_eq!(Refusal::from(&rejection), refusal);
+    assert_eq!(rejected_batch(&rejection), refusal);
     rejection.record_errors[0].message.clone()
 }
 

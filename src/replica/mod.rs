@@ -36,4 +36,4 @@ pub(crate) mod testkit;
 /// Operations on partitions fail like those on their logs.
 pub(crate) use crate::log::fault::Fault;
 pub(crate) use crate::log::producers::TransactionVerification;
-pub(crate) use crate::log::rejection::RejectionReason;
+pub(crate) use crate::log::rejection::{ProducerFault, RejectionReason};

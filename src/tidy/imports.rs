@@ -51,10 +51,29 @@ pub(super) fn imports(modules: &Modules) -> Vec<Import> {
     imports
 }
 
+/// Returns each `impl` whose trait and types all belong to other directories of `src`, with its
+/// file. Lower layers can use such an `impl` without importing anything from its directory.
+pub(super) fn foreign_impls(modules: &Modules) -> Vec<(&str, String)> {
+    let mut found = Vec::new();
+    for (path, module) in modules {
+        for header in &module.impls {
+            let homes = header.iter().filter_map(|name| {
+                let target = resolve(modules, path, name).filter(|target| !target.is_module)?;
+                Some((name.join("::"), target.to))
+            });
+            let (names, homes): (Vec<_>, Vec<_>) = homes.unzip();
+            if !homes.is_empty() && homes.iter().all(|home| home.first() != path.first()) {
+                found.push((module.file.as_str(), names.join(", ")));
+            }
+        }
+    }
+    found
+}
+
 /// Where a path leads.
-pub(super) struct Target {
+struct Target {
     through: Path,
-    pub(super) to: Path,
+    to: Path,
     is_module: bool,
 }
 
@@ -69,7 +88,7 @@ impl Target {
 }
 
 /// Resolves a path in the module `start`. Returns `None` for other crates and for local names.
-pub(super) fn resolve(modules: &Modules, start: &[String], path: &[String]) -> Option<Target> {
+fn resolve(modules: &Modules, start: &[String], path: &[String]) -> Option<Target> {
     let mut resolver = Resolver {
         modules,
         open: Vec::new(),

@@ -3,13 +3,17 @@
 use std::collections::BTreeSet;
 
 use super::circles::circles;
-use super::imports::{Import, imports};
-use super::modules::read_modules;
+use super::imports::{Import, foreign_impls, imports};
+use super::modules::{Modules, read_modules};
 
-fn imports_in(files: &[(&str, &str)]) -> Vec<Import> {
+fn modules_in(files: &[(&str, &str)]) -> Modules {
     let files = files.iter();
     let files = files.map(|(name, text)| ((*name).to_owned(), (*text).to_owned()));
-    imports(&read_modules(&files.collect(), &["sim"]))
+    read_modules(&files.collect(), &["sim"])
+}
+
+fn imports_in(files: &[(&str, &str)]) -> Vec<Import> {
+    imports(&modules_in(files))
 }
 
 /// The modules that `log/clean/swap.rs` imports if it has this code.
@@ -169,4 +173,23 @@ fn the_simulation_is_read_although_only_tests_compile_it() {
         ("sim/b.rs", "use super::a::A;"),
     ]);
     assert_eq!(circles, ["src/sim: a -> b -> a"]);
+}
+
+#[test]
+fn an_impl_for_only_the_names_of_other_directories_is_found() {
+    let modules = modules_in(&[
+        ("main.rs", "mod api; mod log;"),
+        ("log.rs", "struct Fault; struct Code;"),
+        ("api/mod.rs", "mod errors; trait Refuse {} struct Failure;"),
+        (
+            "api/errors.rs",
+            "use super::{Failure, Refuse}; use crate::log::{Code, Fault};
+             impl Refuse for Fault {}
+             impl From<Failure> for Code {}
+             fn codes() -> impl Iterator<Item = Code> {}
+             impl From<&Fault> for Code { fn from(failure: Failure) {} }",
+        ),
+    ]);
+    let found = ("api/errors.rs", "Code, Fault".to_owned());
+    assert_eq!(foreign_impls(&modules), [found]);
 }

@@ -20,6 +20,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use crate::api::context::RequestContext;
+use crate::api::errors::dir_move_error;
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::topic_name;
 use crate::base::{DirectoryId, TopicPartition};
@@ -178,7 +179,7 @@ pub(in crate::api) async fn alter(
     let work = tasks::spawn_blocking(move || {
         let altered = replicas.alter_replica_log_dirs(&moves).into_iter();
         let codes =
-            altered.map(|altered| altered.map_or_else(ErrorCode::from, |()| ErrorCode::None));
+            altered.map(|altered| altered.map_or_else(dir_move_error, |()| ErrorCode::None));
         let partitions = moves.into_iter().map(|(partition, _)| partition);
         partitions.zip(codes).collect::<Vec<_>>()
     });

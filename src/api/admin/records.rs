@@ -16,6 +16,7 @@ use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 
 use super::configs::own_options;
 use crate::api::context::RequestContext;
+use crate::api::errors::partition_error;
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::topic_name;
 use crate::config::{ConfigError, TopicConfig};
@@ -104,7 +105,7 @@ async fn delete_records_before(
         _ if names::is_internal_topic(topic) => return Err(ErrorCode::InvalidTopicException),
         partition => partition?,
     };
-    partition.check_leader(-1)?;
+    partition.check_leader(-1).map_err(partition_error)?;
     // Options are validated when they are set, so an error is unexpected here.
     let options = topic_config(ctx, topic).map_err(|_| ErrorCode::UnknownServerError)?;
     // A topic that is only compacted keeps the last record of each key.
@@ -112,7 +113,10 @@ async fn delete_records_before(
     if cleanup.compact && !cleanup.delete {
         return Err(ErrorCode::PolicyViolation);
     }
-    let offset = partition.delete_records(offset).await?;
+    let offset = partition
+        .delete_records(offset)
+        .await
+        .map_err(partition_error)?;
     Ok((partition, offset))
 }
 
@@ -130,7 +134,7 @@ async fn wait_for_followers(
         .with_error_code(
             deleted
                 .err()
-                .map_or(0, |fault| ErrorCode::from(fault).code()),
+                .map_or(0, |fault| partition_error(fault).code()),
         )
 }
 

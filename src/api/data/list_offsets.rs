@@ -21,6 +21,7 @@ use kafka_protocol::messages::{
 };
 
 use crate::api::context::RequestContext;
+use crate::api::errors::partition_error;
 use crate::api::serve::{Refuse, Reply};
 use crate::base::LeaderEpoch;
 use crate::log::leader_epochs::EpochEnd;
@@ -137,9 +138,10 @@ async fn find_offset(
         _ => requested.current_leader_epoch,
     };
     let role = match replica_id {
-        DEBUGGING_REPLICA_ID => partition.check_leader_epoch(epoch)?,
-        _ => partition.check_leader(epoch)?,
+        DEBUGGING_REPLICA_ID => partition.check_leader_epoch(epoch),
+        _ => partition.check_leader(epoch),
     };
+    let role = role.map_err(partition_error)?;
     // Consumers must not get a smaller end offset than from the previous leader.
     let is_end_unknown = replica_id == CONSUMER_REPLICA_ID && partition.is_high_watermark_behind();
     let not_available = match ctx.version {
@@ -184,7 +186,10 @@ async fn find_offset_by_time(
             reader.offset_by_time(timestamp, upper)
         }
     };
-    let found = partition.run_blocking_read(search).await?;
+    let found = partition
+        .run_blocking_read(search)
+        .await
+        .map_err(partition_error)?;
     Ok(found.map_or(NO_OFFSET, |found| FoundOffset {
         timestamp: found.timestamp,
         offset: found.offset,
@@ -251,7 +256,9 @@ fn find_epoch_end(
 ) -> Result<EpochEnd, ErrorCode> {
     let partition = ctx.hosted_partition(topic, requested.partition)?;
     // Only the leader responds, even to replicas (ReplicaManager.lastOffsetForLeaderEpoch).
-    partition.check_leader(requested.current_leader_epoch)?;
+    partition
+        .check_leader(requested.current_leader_epoch)
+        .map_err(partition_error)?;
     let epoch = LeaderEpoch(requested.leader_epoch);
     Ok(partition.reader().end_offset_of_epoch(epoch))
 }

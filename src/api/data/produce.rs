@@ -18,6 +18,7 @@ use kafka_protocol::messages::{BrokerId, ProduceRequest, ProduceResponse};
 use kafka_protocol::protocol::StrBytes;
 
 use crate::api::context::RequestContext;
+use crate::api::errors::{partition_error, rejected_batch};
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::{to_str_bytes, topic_name};
 use crate::api::transactions::producers::producer_epoch;
@@ -112,14 +113,14 @@ impl From<ErrorCode> for PartitionFailure {
 
 impl From<PartitionFault> for PartitionFailure {
     fn from(fault: PartitionFault) -> Self {
-        ErrorCode::from(fault).into()
+        partition_error(fault).into()
     }
 }
 
 impl From<Rejection> for PartitionFailure {
     fn from(rejection: Rejection) -> Self {
         Self {
-            refusal: Refusal::from(&rejection),
+            refusal: rejected_batch(&rejection),
             record_errors: rejection.record_errors,
             log_start_offset: rejection.log_start_offset.unwrap_or(-1),
         }
@@ -205,7 +206,7 @@ pub(in crate::api) async fn produce(
             if let Err(fault) = commit.wait(ctx.node.shutdown.sleep_until(deadline)).await {
                 let outcome = &mut response.responses[topic].partition_responses[place];
                 // The offsets of the append stay in the response (DelayedProduce).
-                outcome.error_code = ErrorCode::from(fault).code();
+                outcome.error_code = partition_error(fault).code();
             }
         }
         add_current_leaders(&ctx, &mut response);

@@ -19,6 +19,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::api::context::RequestContext;
 use crate::api::controller::ControllerContext;
+use crate::api::errors::partition_error;
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::{error_message, to_arc_str};
 use crate::base::{NodeId, ProducerId};
@@ -250,7 +251,7 @@ async fn active_producers(
     index: i32,
 ) -> Result<Vec<ActiveProducer>, ErrorCode> {
     let partition = ctx.hosted_partition(topic, index)?;
-    partition.check_leader_epoch(-1)?;
+    partition.check_leader_epoch(-1).map_err(partition_error)?;
     // An append may hold the lock of the log while it waits for the disk.
     let producers = tasks::spawn_blocking(move || partition.with_log(|log| log.active_producers()));
     producers.await.map_err(|_| ErrorCode::UnknownServerError)

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use crate::api::context::RequestContext;
+use crate::api::errors::partition_error;
 use crate::coordinator::txn::requests::{AddMode, AddPartitions, ProducerEpoch};
 use crate::log::producers::{TransactionVerification, TransactionalWrite};
 use crate::protocol::error::ErrorCode;
@@ -59,7 +60,7 @@ impl WritingTransaction<'_> {
             results.push(
                 guard
                     .map(TransactionVerification::Required)
-                    .map_err(ErrorCode::from),
+                    .map_err(partition_error),
             );
         }
         if unverified.is_empty() {

@@ -9,6 +9,7 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use super::client::FetchClient;
 use super::version::carries_topic_ids;
 use crate::api::context::RequestContext;
+use crate::api::errors::partition_error;
 use crate::api::state::fetch_session::requested::{
     FetchPosition, RequestedKey, RequestedPartition, TopicKey,
 };
@@ -153,5 +154,8 @@ fn find_replica(
         // The name belongs to a newer topic: the session's topic was deleted and created again.
         return Err(ErrorCode::InconsistentTopicId);
     }
-    Ok(ctx.broker.replicas.hosted_partition(topic.id, index)?)
+    ctx.broker
+        .replicas
+        .hosted_partition(topic.id, index)
+        .map_err(partition_error)
 }

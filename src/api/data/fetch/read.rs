@@ -7,6 +7,7 @@ use kafka_protocol::messages::fetch_response::{AbortedTransaction, EpochEndOffse
 
 use super::client::FetchClient;
 use super::partitions::{FetchLimits, ResolvedPartition};
+use crate::api::errors::partition_error;
 use crate::api::state::fetch_session::requested::{FetchPosition, RequestedPartition};
 use crate::base::LeaderEpoch;
 use crate::log::read::{LogSlice, LookupResult, ReadRange, ReadableBytes};
@@ -136,7 +137,9 @@ async fn read_partition(
             log_end_offset: position.fetch_offset,
             received,
         };
-        partition.record_follower_fetch(&fetch, epoch)?;
+        partition
+            .record_follower_fetch(&fetch, epoch)
+            .map_err(partition_error)?;
     }
     let offsets = partition.offsets();
     let mut outcome = PartitionResult::success(requested.key.index, &offsets);
@@ -152,7 +155,11 @@ async fn read_partition(
         max_bytes: max_bytes.unwrap_or(0),
         min_one_batch: must_return_a_batch,
     };
-    match partition.locate_records(want).await? {
+    match partition
+        .locate_records(want)
+        .await
+        .map_err(partition_error)?
+    {
         LookupResult::OutOfRange => Err(ErrorCode::OffsetOutOfRange),
         LookupResult::Empty => {
             if isolation == FetchIsolation::TxnCommitted {
@@ -191,9 +198,10 @@ fn check_access(
     epoch: i32,
 ) -> Result<LeaderEpoch, ErrorCode> {
     let role = match reader {
-        FetchClient::DebuggingConsumer(_) => partition.check_leader_epoch(epoch)?,
-        FetchClient::Consumer(_) | FetchClient::Follower { .. } => partition.check_leader(epoch)?,
+        FetchClient::DebuggingConsumer(_) => partition.check_leader_epoch(epoch),
+        FetchClient::Consumer(_) | FetchClient::Follower { .. } => partition.check_leader(epoch),
     };
+    let role = role.map_err(partition_error)?;
     if let FetchClient::Follower { id, .. } = reader
         && (id == role.leader || !role.replicas.contains(&id))
     {
@@ -232,7 +240,10 @@ async fn aborted_transactions(
     offset: i64,
     slice: &LogSlice,
 ) -> Result<Vec<AbortedTransaction>, ErrorCode> {
-    let found = partition.aborted_transactions(offset, slice).await?;
+    let found = partition
+        .aborted_transactions(offset, slice)
+        .await
+        .map_err(partition_error)?;
     let list = found.into_iter().map(|txn| {
         AbortedTransaction::default()
             .with_producer_id(txn.producer_id.into())
