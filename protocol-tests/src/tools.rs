@@ -200,35 +200,9 @@ pub fn java(logging_config: &str, options: &[&str], class: &str, arguments: &[&s
 const TOOL_OPTIONS: &[&str] = &["-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
 pub(crate) fn tool_class(name: &str) -> &'static str {
-    match name {
-        "kafka-acls" => "org.apache.kafka.tools.AclCommand",
-        "kafka-broker-api-versions" => "org.apache.kafka.tools.BrokerApiVersionsCommand",
-        "kafka-cluster" => "org.apache.kafka.tools.ClusterTool",
-        "kafka-configs" => "kafka.admin.ConfigCommand",
-        "kafka-console-consumer" => "org.apache.kafka.tools.consumer.ConsoleConsumer",
-        "kafka-consumer-groups" => "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
-        "kafka-groups" => "org.apache.kafka.tools.GroupsCommand",
-        "kafka-streams-application-reset" => "org.apache.kafka.tools.StreamsResetter",
-        "kafka-console-producer" => "org.apache.kafka.tools.ConsoleProducer",
-        "kafka-delete-records" => "org.apache.kafka.tools.DeleteRecordsCommand",
-        "kafka-dump-log" => "kafka.tools.DumpLogSegments",
-        "kafka-features" => "org.apache.kafka.tools.FeatureCommand",
-        "kafka-get-offsets" => "org.apache.kafka.tools.GetOffsetShell",
-        "kafka-leader-election" => "org.apache.kafka.tools.LeaderElectionCommand",
-        "kafka-log-dirs" => "org.apache.kafka.tools.LogDirsCommand",
-        "kafka-metadata-quorum" => "org.apache.kafka.tools.MetadataQuorumCommand",
-        "kafka-metadata-shell" => "org.apache.kafka.shell.MetadataShell",
-        "kafka-producer-perf-test" => "org.apache.kafka.tools.ProducerPerformance",
-        "kafka-reassign-partitions" => "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
-        "kafka-replica-verification" => "org.apache.kafka.tools.ReplicaVerificationTool",
-        "kafka-storage" => "kafka.tools.StorageTool",
-        "kafka-topics" => "org.apache.kafka.tools.TopicCommand",
-        "kafka-transactions" => "org.apache.kafka.tools.TransactionsCommand",
-        "kafka-verifiable-consumer" => "org.apache.kafka.tools.VerifiableConsumer",
-        "kafka-verifiable-producer" => "org.apache.kafka.tools.VerifiableProducer",
-        "connect-standalone" => "org.apache.kafka.connect.cli.ConnectStandalone",
-        _ => panic!("no Java class is listed for the tool {name}"),
-    }
+    let mut rows = include_str!("../../scripts/stock-tools/classes.txt").lines();
+    rows.find_map(|row| row.strip_prefix(name)?.strip_prefix(' ')?.split(' ').next())
+        .unwrap_or_else(|| panic!("no Java class is listed for the tool {name}"))
 }
 
 fn tool_command(name: &str, arguments: &[&str]) -> Command {
