@@ -12,25 +12,17 @@ use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
 use crate::bench::measure;
-use crate::certificates;
 use crate::log_dirs::utf8;
 use crate::process::RunningProgram;
 use crate::random::{SeededRandom, clock_nanos};
-use crate::tools::{java, run_stock_tool};
+use crate::tools::run_stock_tool;
+use crate::{certificates, java};
 
 /// The time limit for a start or a stop: a debug build may have to recover full logs.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// The cluster id with which the tests format log directories.
 pub const CLUSTER_ID: &str = "JcR5cyqYRb6uV7VINHmQ1g";
-
-/// Java options of Apache Kafka, for a fast start rather than fast execution.
-const JAVA_OPTIONS: &[&str] = &[
-    "-Xms256m",
-    "-Xmx512m",
-    "-XX:TieredStopAtLevel=1",
-    "-XX:+UseSerialGC",
-];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BrokerKind {
@@ -88,7 +80,8 @@ pub struct Broker {
     pub(crate) cluster_properties: Option<String>,
     /// Another binary than [`binary`].
     pub(crate) binary: Option<PathBuf>,
-    pub(crate) java_options: &'static [&'static str],
+    /// Other options of Apache Kafka's virtual machine than those for a quick start.
+    pub(crate) java_options: Option<&'static [&'static str]>,
     directory: TempDir,
     /// The IP address of the listeners. Only nodes of a cluster have another than 127.0.0.1.
     pub(crate) host: String,
@@ -142,7 +135,7 @@ impl Broker {
             static_voters: true,
             cluster_properties: None,
             binary: None,
-            java_options: JAVA_OPTIONS,
+            java_options: None,
             directory,
             host: "127.0.0.1".to_owned(),
             port: free_port(),
@@ -270,12 +263,7 @@ impl Broker {
                 if !self.log_dir().exists() {
                     self.format_with_kafka_storage(&[]);
                 }
-                java(
-                    "log4j2-broker.properties",
-                    self.java_options,
-                    "kafka.Kafka",
-                    &[utf8(&config)],
-                )
+                java::broker(self.java_options, &config)
             }
         };
         if let [runner, options @ ..] = &self.runner[..] {

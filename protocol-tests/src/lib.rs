@@ -17,6 +17,8 @@ pub mod containers;
 pub mod first_message;
 pub mod group_scale;
 pub mod group_steps;
+pub mod installation;
+pub mod java;
 pub mod link;
 pub mod load;
 pub mod log_dirs;

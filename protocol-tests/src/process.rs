@@ -9,6 +9,9 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+/// The time limit of a client or a tool that runs to its end.
+pub(crate) const TOOL_LIMIT: Duration = Duration::from_secs(240);
+
 /// A program that runs beside the test and is killed when dropped. Tests can wait for its output.
 pub struct RunningProgram {
     name: String,

@@ -2,31 +2,13 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
-use crate::Broker;
+pub use crate::installation::tools_dir;
+pub use crate::java::java;
 use crate::log_dirs::utf8;
+pub(crate) use crate::process::TOOL_LIMIT as LIMIT;
 use crate::process::{Output, RunningProgram, run};
-
-/// The time limit of a single tool.
-pub(crate) const LIMIT: Duration = Duration::from_secs(120);
-
-/// The directory into which `scripts/install-test-tools` installs the tools.
-pub fn tools_dir() -> PathBuf {
-    let tools_dir = match std::env::var_os("BARNABAS_TEST_TOOLS") {
-        Some(given) => PathBuf::from(given),
-        None => PathBuf::from(std::env::var_os("HOME").expect("HOME is set"))
-            .join(".cache/barnabas/test-tools"),
-    };
-    assert!(
-        ["kafka", "python", "node", "go", "rust"]
-            .iter()
-            .all(|part| tools_dir.join(format!("{part}.done")).exists()),
-        "the stock tools are not in {}: run scripts/install-test-tools",
-        tools_dir.display()
-    );
-    tools_dir
-}
+use crate::{Broker, java};
 
 #[track_caller]
 pub fn kcat_with_input(broker: &Broker, arguments: &[&str], input: &[u8]) -> Output {
@@ -147,8 +129,7 @@ pub fn start_node_script(script: &str, broker: &Broker, arguments: &[&str]) -> R
     RunningProgram::start(script, &mut node_command(script, broker, arguments))
 }
 
-/// Compiles and runs a program of `protocol-tests/java` with the bootstrap server as its first
-/// argument.
+/// Runs a program of `protocol-tests/java` with the bootstrap server as its first argument.
 #[track_caller]
 pub fn run_java_source(file: &str, broker: &Broker, arguments: &[&str]) -> String {
     let mut command = java_source_command(file, &broker.bootstrap(), arguments);
@@ -166,38 +147,12 @@ pub fn start_java_source_at(file: &str, bootstrap: &str, arguments: &[&str]) -> 
 
 #[track_caller]
 pub fn run_java_source_without_broker(file: &str, arguments: &[&str]) -> String {
-    run_client(file, &mut java_source_args_command(file, arguments))
+    run_client(file, &mut java::program(file, arguments))
 }
 
 pub(crate) fn java_source_command(file: &str, bootstrap: &str, arguments: &[&str]) -> Command {
-    java_source_args_command(file, &[&[bootstrap], arguments].concat())
+    java::program(file, &[&[bootstrap], arguments].concat())
 }
-
-fn java_source_args_command(file: &str, arguments: &[&str]) -> Command {
-    let path = client_source_dir("java").join(file);
-    let path = path.to_str().expect("a plain path");
-    java("log4j2-tools.properties", TOOL_OPTIONS, path, arguments)
-}
-
-/// The command that runs a Java class from Apache Kafka's jars.
-pub fn java(logging_config: &str, options: &[&str], class: &str, arguments: &[&str]) -> Command {
-    let tools_dir = tools_dir();
-    let mut command = Command::new("java");
-    command
-        .args(options)
-        .arg(format!(
-            "-Dlog4j2.configurationFile={}",
-            tools_dir.join(logging_config).display()
-        ))
-        .arg("-cp")
-        .arg(tools_dir.join("kafka/*"))
-        .arg(class)
-        .args(arguments);
-    command
-}
-
-/// Java options of the command-line tools, for a fast start rather than fast execution.
-const TOOL_OPTIONS: &[&str] = &["-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
 pub(crate) fn tool_class(name: &str) -> &'static str {
     let mut rows = include_str!("../../scripts/stock-tools/classes.txt").lines();
@@ -206,8 +161,7 @@ pub(crate) fn tool_class(name: &str) -> &'static str {
 }
 
 fn tool_command(name: &str, arguments: &[&str]) -> Command {
-    let class = tool_class(name);
-    java("log4j2-tools.properties", TOOL_OPTIONS, class, arguments)
+    java::tool(tool_class(name), arguments)
 }
 
 pub fn start_stock_tool(name: &str, arguments: &[&str]) -> RunningProgram {

@@ -231,7 +231,7 @@ impl Contestant {
         );
         for id in cluster.ids() {
             let node = cluster.node_mut(id);
-            node.java_options = self.kind.java_options();
+            node.java_options = Some(self.kind.java_options());
             node.binary = match self.kind {
                 ContestantKind::Earlier => self.programs.earlier.clone(),
                 _ => Some(self.programs.barnabas.clone()),

@@ -6,15 +6,13 @@ use std::process::Command;
 use std::time::Duration;
 
 use protocol_tests::containers::image_under_test;
+use protocol_tests::java;
 use protocol_tests::process::run;
-use protocol_tests::tools::{java, tools_dir};
+use protocol_tests::tools::tools_dir;
 
 #[test]
 fn java_tests_start_containers_with_each_class() {
-    let file = source("java/TestcontainersModules.java");
-    let file = file.to_str().expect("a plain path");
-    let options = ["-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
-    expect_containers(3, || java("log4j2-tools.properties", &options, file, &[]));
+    expect_containers(3, || java::program("TestcontainersModules.java", &[]));
 }
 
 #[test]

@@ -1,0 +1,20 @@
+//! Where the stock clients and tools are installed.
+
+use std::path::PathBuf;
+
+/// The directory into which `scripts/install-test-tools` installs the tools.
+pub fn tools_dir() -> PathBuf {
+    let tools_dir = match std::env::var_os("BARNABAS_TEST_TOOLS") {
+        Some(given) => PathBuf::from(given),
+        None => PathBuf::from(std::env::var_os("HOME").expect("HOME is set"))
+            .join(".cache/barnabas/test-tools"),
+    };
+    assert!(
+        ["kafka", "python", "node", "go", "rust"]
+            .iter()
+            .all(|part| tools_dir.join(format!("{part}.done")).exists()),
+        "the stock tools are not in {}: run scripts/install-test-tools",
+        tools_dir.display()
+    );
+    tools_dir
+}
