@@ -1,11 +1,8 @@
 //! A broker with its own directory and port, which a test starts, stops, kills and restarts.
 
-use std::collections::BTreeSet;
 use std::fs;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
@@ -13,8 +10,8 @@ use tempfile::TempDir;
 
 use crate::bench::measure;
 use crate::log_dirs::utf8;
+pub use crate::ports::free_port;
 use crate::process::RunningProgram;
-use crate::random::{SeededRandom, clock_nanos};
 use crate::tools::run_stock_tool;
 use crate::{certificates, java};
 
@@ -41,13 +38,8 @@ impl BrokerKind {
     }
 }
 
-/// Returns whether the tests run against Barnabas, and otherwise prints that a test is skipped.
 pub fn is_barnabas_under_test() -> bool {
-    let ours = BrokerKind::from_env() == BrokerKind::Barnabas;
-    if !ours {
-        println!("skipped: this test is about the binary `barnabas` only");
-    }
-    ours
+    BrokerKind::from_env() == BrokerKind::Barnabas
 }
 
 /// The broker binary: `BARNABAS_BIN`, or the one that cargo has built beside this test.
@@ -478,26 +470,4 @@ pub fn without_kafka_variables(command: &mut Command) -> &mut Command {
         }
     }
     command
-}
-
-/// Returns a port that is free and below those of outgoing connections: a client that keeps
-/// connecting to a stopped broker could otherwise be connected to itself.
-pub fn free_port() -> u16 {
-    static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
-    let range = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
-    let first = range
-        .split_whitespace()
-        .next()
-        .and_then(|port| port.parse().ok());
-    let ceiling = first.unwrap_or(32_768_usize).clamp(12_000, 60_000);
-    let mut given = GIVEN.lock().unwrap_or_else(PoisonError::into_inner);
-    let seed = u64::from(std::process::id()) << 32 ^ clock_nanos();
-    let mut random = SeededRandom::from_seed(seed);
-    for _ in 0..1000 {
-        let port = u16::try_from(random.number_between(10_000, ceiling)).expect("below 60,000");
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() && given.insert(port) {
-            return port;
-        }
-    }
-    panic!("no port is free");
 }

@@ -1,13 +1,16 @@
 //! Containers of the image under test. Tests that use them are skipped where no container engine
 //! runs; `scripts/test` starts one if it can.
 
-use std::path::Path;
+use std::fs::File;
+use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::OnceLock;
+use std::sync::Once;
 use std::time::Duration;
 
 use crate::broker::{binary, is_barnabas_under_test};
+use crate::installation::RUN_DIRECTORY;
 use crate::process::{Output, RunningProgram, run};
+use crate::skip;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -15,40 +18,52 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// images run without ZooKeeper from 8.0.0 on.
 const IMAGE: &str = "barnabas-under-test:8.1.0";
 
-/// The image with the binary under test, or `BARNABAS_IMAGE`. Returns nothing and prints why if no
-/// container engine runs.
+/// The image with the binary under test, or `BARNABAS_IMAGE`. Returns nothing and skips the test if
+/// no container engine runs.
 pub fn image_under_test() -> Option<&'static str> {
-    static HAS_IMAGE: OnceLock<bool> = OnceLock::new();
-    HAS_IMAGE
-        .get_or_init(|| is_barnabas_under_test() && has_engine() && make_image())
-        .then_some(IMAGE)
-}
-
-fn has_engine() -> bool {
-    let info = Command::new("docker").arg("info").output();
-    let has_engine = info.is_ok_and(|output| output.status.success());
-    if !has_engine {
-        println!("skipped: no container engine runs");
+    static MADE: Once = Once::new();
+    if !is_barnabas_under_test() {
+        skip("it is about the image of Barnabas only");
+        return None;
     }
-    has_engine
+    let info = Command::new("docker").arg("info").output();
+    if !info.is_ok_and(|output| output.status.success()) {
+        skip("no container engine runs");
+        return None;
+    }
+    MADE.call_once(make_image_once_in_a_run);
+    Some(IMAGE)
 }
 
-fn make_image() -> bool {
+/// The tests of one run of `scripts/test` are separate processes, and use the same image.
+fn make_image_once_in_a_run() {
+    let Some(directory) = std::env::var_os(RUN_DIRECTORY).map(PathBuf::from) else {
+        return make_image();
+    };
+    let lock = File::create(directory.join("image.lock")).expect("it can be created");
+    lock.lock().expect("a file can be locked");
+    let done = directory.join("image.done");
+    if !done.exists() {
+        make_image();
+        File::create(done).expect("it can be created");
+    }
+}
+
+fn make_image() {
     if let Ok(given) = std::env::var("BARNABAS_IMAGE") {
         docker(&["tag", &given, IMAGE]).expect_success();
-        return true;
+        return;
     }
     let previous = docker(&["images", "--quiet", IMAGE]).text();
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/image");
     let mut command = Command::new(script);
     command.arg("--binary").arg(binary()).args(["--tag", IMAGE]);
     run("scripts/image", &mut command, b"", LIMIT).expect_success();
-    // Otherwise each test program would leave an image without a name.
+    // Otherwise each run would leave an image without a name.
     let nameless = docker(&["images", "--quiet", "--filter=dangling=true"]).text();
     if nameless.lines().any(|id| id == previous.trim()) {
         docker(&["rmi", previous.trim()]);
     }
-    true
 }
 
 /// Runs a command of the container engine to its end.

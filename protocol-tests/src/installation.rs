@@ -1,6 +1,9 @@
-//! Where the stock clients and tools are installed.
+//! The directories that tests have in common.
 
 use std::path::PathBuf;
+
+/// The variable with a directory that lasts for one run of `scripts/test`.
+pub(crate) const RUN_DIRECTORY: &str = "PROTOCOL_TESTS_RUN_DIRECTORY";
 
 /// The directory into which `scripts/install-test-tools` installs the tools.
 pub fn tools_dir() -> PathBuf {

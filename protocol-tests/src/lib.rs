@@ -23,11 +23,14 @@ pub mod link;
 pub mod load;
 pub mod log_dirs;
 pub mod network;
+pub mod ports;
 pub mod probes;
 pub mod process;
 pub mod random;
 pub mod recording_proxy;
 pub mod replicas;
+pub mod runner;
+mod skip;
 pub mod slow_disk;
 pub mod stock;
 pub mod storage;
@@ -38,15 +41,16 @@ pub mod topics;
 pub mod transactions;
 pub mod wire;
 
-/// Ends a test, or a part of it, that is only about the binary `barnabas` if another one is tested.
+/// Skips a test that is only about the binary `barnabas` if another broker is tested.
 #[macro_export]
 macro_rules! skip_unless_barnabas {
     () => {
         if !$crate::is_barnabas_under_test() {
-            return;
+            return $crate::skip("it is about the binary `barnabas` only");
         }
     };
 }
 
 pub use broker::{Broker, BrokerKind, is_barnabas_under_test};
 pub use random::SeededRandom;
+pub use skip::skip;

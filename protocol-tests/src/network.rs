@@ -12,6 +12,7 @@ use nix::sched::{CloneFlags, unshare};
 
 use crate::cluster::Cluster;
 use crate::process::{RunningProgram, run};
+use crate::skip;
 
 const LIMIT: Duration = Duration::from_secs(30);
 
@@ -28,10 +29,10 @@ pub struct Network {
 
 impl Network {
     /// Moves this thread and the nodes, which must not run yet, into new namespaces. Returns nothing
-    /// and prints why if the machine does not allow that.
+    /// and skips the test if the machine does not allow that.
     pub fn create(cluster: &mut Cluster) -> Option<Self> {
         if let Err(cause) = become_router() {
-            println!("skipped: network namespaces cannot be made here: {cause}");
+            skip(&format!("network namespaces cannot be made here: {cause}"));
             return None;
         }
         let mut network = Self {

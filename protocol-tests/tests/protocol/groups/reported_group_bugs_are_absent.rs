@@ -407,8 +407,7 @@ fn a_stopping_broker_ends_waiting_join_requests() {
 fn only_offset_partitions_with_groups_have_directories() {
     let mut broker = Broker::start();
     if broker.kind() != BrokerKind::Barnabas {
-        println!("skipped: Apache Kafka creates all directories");
-        return;
+        return protocol_tests::skip("Apache Kafka creates all directories");
     }
     let mut client = Connection::open(&broker);
     let find = FindCoordinatorRequest::default().with_key(str_bytes("g"));

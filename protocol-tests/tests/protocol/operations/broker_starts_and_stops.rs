@@ -371,11 +371,8 @@ fn without_configuration_the_broker_listens_on_localhost_9092() {
     let mut probe = Command::new("unshare");
     let probe = run("unshare", probe.args(["-rn", "true"]), b"", LIMIT);
     if !probe.status.success() {
-        println!(
-            "skipped, no network namespaces are allowed: {}",
-            probe.stderr
-        );
-        return;
+        let reason = format!("no network namespaces are allowed: {}", probe.stderr);
+        return protocol_tests::skip(&reason);
     }
     let directory = tempfile::tempdir().unwrap();
     let mut command = Command::new("unshare");

@@ -8,10 +8,12 @@ use std::process::Command;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use protocol_tests::broker::{binary, free_port};
+use protocol_tests::broker::binary;
+use protocol_tests::ports::free_ports;
 use protocol_tests::process::{Output, RunningProgram, run};
 use protocol_tests::tools::tools_dir;
 use protocol_tests::{Broker, skip_unless_barnabas};
+use serde_json::json;
 use tempfile::TempDir;
 
 struct ScriptsCopy {
@@ -115,6 +117,7 @@ fn scripts_accept_their_documented_options() {
         ("storage compaction none", 1, "invalid digit"),
         ("storage recovery none", 1, "invalid digit"),
         ("storage cold none", 1, "invalid digit"),
+        ("test --help", 0, "scripts/test quick"),
         ("test --test some_test", 0, "3 passed, 0 failed"),
         ("kafka-tool --help", 0, "BOOTSTRAP_SERVER="),
     ] {
@@ -125,6 +128,59 @@ fn scripts_accept_their_documented_options() {
     }
 }
 
+/// A test program with the options and the output of libtest.
+const TEST_PROGRAM: &str = r#"#!/bin/sh
+case $1$2 in
+  --list) printf '%s: test\n' a::passes a::fails a::exits b::skips; exit ;;
+  *fails) echo 'the cause'; exit 101 ;;
+  *exits) exit 0 ;;
+  *skips) echo 'this test is skipped: no disk' >&2 ;;
+esac
+echo 'test result: ok. 1 passed; 0 failed'
+"#;
+
+#[test]
+fn the_test_script_counts_passed_failed_and_skipped_tests() {
+    skip_unless_barnabas!();
+    let copy = ScriptsCopy::new();
+    copy.write_executable("program", TEST_PROGRAM);
+    copy.write_executable("bin/docker", "#!/bin/sh\n");
+    let root = copy.directory.path();
+    let runner = json!({"executable": env!("CARGO_BIN_EXE_run-tests")});
+    let program = json!({
+        "executable": root.join("program"),
+        "manifest_path": root.join("Cargo.toml"),
+        "profile": {"test": true},
+        "target": {"name": "protocol"},
+    });
+    let cargo = format!("#!/bin/sh\necho '{runner}'\necho '{program}'\n");
+    copy.write_executable("bin/cargo", &cargo);
+    for (line, exit, end) in [
+        ("test protocol passes", 0, "\n1 passed, 0 failed\n"),
+        (
+            "test passes b::",
+            0,
+            "\nskipped: protocol::b::skips: no disk\n1 passed, 0 failed, 1 skipped\n",
+        ),
+        ("test protocol", 1, "\n1 passed, 2 failed, 1 skipped\n"),
+        ("test passes misspelled", 1, "\n0 passed, 1 failed\n"),
+    ] {
+        let output = copy.run(line);
+        let all = output.all_text();
+        assert_eq!(output.status.code(), Some(exit), "{line}: {all}");
+        assert!(output.text().ends_with(end), "{line}: {all}");
+        assert!(all.contains("s  the build"), "{line}: {all}");
+    }
+    assert!(copy.run("test fails").text().contains("the cause"));
+
+    // The linters run in the background, and their failures count too.
+    let cargo = format!("{cargo}[ \"$1\" != clippy ]\n");
+    copy.write_executable("bin/cargo", &cargo);
+    let output = copy.run("test quick").text();
+    assert!(output.contains("\nfailed: clippy"), "{output}");
+    assert!(!output.contains("\nfailed: formatting"), "{output}");
+}
+
 #[test]
 fn the_cluster_script_runs_three_nodes_and_keeps_their_data() {
     const LIMIT: Duration = Duration::from_secs(90);
@@ -133,7 +189,7 @@ fn the_cluster_script_runs_three_nodes_and_keeps_their_data() {
     let are_free = |first: &u16| {
         (*first..first + 6).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok())
     };
-    let port = std::iter::repeat_with(free_port).find(are_free).unwrap();
+    let port = free_ports(6);
     let mut command =
         Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/cluster"));
     command.arg("--binary").arg(binary());

@@ -1,0 +1,86 @@
+//! Prints the results of tests.
+
+use std::cmp::Reverse;
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::Path;
+use std::time::Duration;
+
+use super::schedule::Share;
+
+const SLOWEST_SHOWN: usize = 20;
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Passed,
+    Failed,
+    /// The test could not run, for this reason.
+    Skipped(String),
+}
+
+pub struct TestResult {
+    pub(super) name: String,
+    pub(super) share: Share,
+    pub(super) outcome: Outcome,
+    pub(super) wall: Duration,
+    /// The CPU time of the test and of the programs that it has started, without containers.
+    pub(super) cpu: Duration,
+    pub(super) output: String,
+}
+
+impl TestResult {
+    pub fn has_failed(&self) -> bool {
+        self.outcome == Outcome::Failed
+    }
+
+    /// Prints one line, and then the output of a failed test or the notes of another one.
+    pub(super) fn print(&self) {
+        println!("{:7} {} {}", self.outcome.word(), self.times(), self.name);
+        let is_shown = |line: &&str| self.has_failed() || line.starts_with("note: ");
+        for line in self.output.lines().filter(is_shown) {
+            println!("    {line}");
+        }
+    }
+
+    fn times(&self) -> String {
+        let (wall, cpu) = (self.wall.as_secs_f64(), self.cpu.as_secs_f64());
+        format!("{wall:6.1} s {cpu:6.1} s CPU ")
+    }
+}
+
+impl Outcome {
+    fn word(&self) -> &'static str {
+        match self {
+            Self::Passed => "passed",
+            Self::Failed => "failed",
+            Self::Skipped(_) => "skipped",
+        }
+    }
+}
+
+pub fn print_slowest(results: &mut [TestResult]) {
+    results.sort_by_key(|result| Reverse(result.wall));
+    println!("\n=== the slowest tests");
+    for result in results.iter().take(SLOWEST_SHOWN) {
+        let share = match result.share {
+            Share::None => "waits",
+            Share::OneCore => "one core",
+            Share::WholeMachine => "alone",
+        };
+        println!("{} {share:8}  {}", result.times(), result.name);
+    }
+    let cpu: Duration = results.iter().map(|result| result.cpu).sum();
+    println!("All tests took {} s of CPU time.", cpu.as_secs());
+}
+
+/// Appends a line for each test to the file from which `scripts/test` makes its summary: `passed`,
+/// `failed` or `skipped`, a colon, the name, and the reason of a skipped test.
+pub fn write_results(results: &[TestResult], file: &Path) -> io::Result<()> {
+    let line = |result: &TestResult| match &result.outcome {
+        Outcome::Skipped(reason) => format!("skipped: {}: {reason}\n", result.name),
+        outcome => format!("{}: {}\n", outcome.word(), result.name),
+    };
+    let lines: String = results.iter().map(line).collect();
+    let mut file = File::options().append(true).create(true).open(file)?;
+    file.write_all(lines.as_bytes())
+}

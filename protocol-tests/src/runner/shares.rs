@@ -1,0 +1,58 @@
+//! The share of the machine that each test gets, the order of the starts, and the quick tests.
+//!
+//! An entry names a module or a test by one or more parts of its path. The list of the slowest
+//! tests at the end of a run shows wall time and CPU time, from which the share follows.
+
+use super::programs::Test;
+use super::schedule::Share;
+
+/// The first entry that matches a test applies. Other tests get one core, and start after these.
+/// Slow tests come first, so that none of them runs alone at the end.
+const SHARES: &[(&str, Share)] = &[
+    ("first_record_is_served_within_60_ms", Share::WholeMachine),
+    ("idle_broker_makes_no_system_calls", Share::None),
+    ("groups_read_every_record", Share::None),
+    ("quorum_survives_lost_controllers", Share::None),
+    ("quorum_is_never_split", Share::None),
+    ("brokers_are_fenced_only_on_proof", Share::None),
+];
+
+/// The tests of `scripts/test quick`, which start no Java and no container.
+const QUICK: &[&str] = &[
+    "unit",
+    "harness",
+    "protocol::requests",
+    "administration_takes_effect_at_once",
+    "broker_starts_and_stops",
+    "consumer_groups_follow_kip_848",
+    "deleted_files_are_closed",
+    "metadata_changes_are_atomic_for_clients",
+    "reported_storage_bugs_are_absent",
+    "reported_transaction_bugs_are_absent",
+    "retention_deletes_old_segments",
+];
+
+fn matches(entry: &str, test: &Test) -> bool {
+    format!("::{}::", test.name).contains(&format!("::{entry}::"))
+}
+
+/// Returns the tests with their shares, in the order in which they should start.
+pub(super) fn assign(tests: Vec<Test>) -> Vec<(Share, Test)> {
+    let rank = |test: &Test| SHARES.iter().position(|(entry, _)| matches(entry, test));
+    let mut ranked: Vec<_> = tests.into_iter().map(|it| (rank(&it), it)).collect();
+    ranked.sort_by_key(|(rank, _)| rank.unwrap_or(usize::MAX));
+    let share = |rank: Option<usize>| rank.map_or(Share::OneCore, |at| SHARES[at].1);
+    let shares = ranked.into_iter().map(|(rank, test)| (share(rank), test));
+    shares.collect()
+}
+
+pub fn is_quick(test: &Test) -> bool {
+    QUICK.iter().any(|entry| matches(entry, test))
+}
+
+/// Returns the entries that match none of all tests, as after the renaming of a test.
+pub fn unused_entries(all: &[Test]) -> Vec<&'static str> {
+    let entries = SHARES.iter().map(|(entry, _)| entry).chain(QUICK).copied();
+    let is_unused = |entry: &&str| !all.iter().any(|test| matches(entry, test));
+    entries.filter(is_unused).collect()
+}
