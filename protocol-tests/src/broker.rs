@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use tempfile::TempDir;
@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use crate::bench::measure;
 use crate::log_dirs::utf8;
 pub use crate::ports::free_port;
-use crate::process::RunningProgram;
+use crate::process::{RunningProgram, last_lines};
 use crate::tools::run_stock_tool;
 use crate::{certificates, java};
 
@@ -317,8 +317,16 @@ impl Broker {
             text += "inter.broker.listener.name=SSL\n";
         }
         if self.kind == BrokerKind::ApacheKafka {
-            // A killed broker can register again only after its old session has expired.
-            text += "broker.session.timeout.ms=600\nbroker.heartbeat.interval.ms=200\n";
+            // A killed broker can register again only after its old session has expired, so a
+            // directory that may have one gets a short session. It still outlasts a stall.
+            let session_ms = if self.log_dir().exists() {
+                6_000
+            } else {
+                60_000
+            };
+            text += &format!(
+                "broker.session.timeout.ms={session_ms}\nbroker.heartbeat.interval.ms=200\n"
+            );
         }
         text
     }
@@ -336,7 +344,7 @@ impl Broker {
             exit.code(),
             clean,
             "a clean stop ({exit}); the output of the broker:\n{}",
-            self.output()
+            self.last_output()
         );
     }
 
@@ -352,7 +360,7 @@ impl Broker {
         assert!(
             process.exit().is_none(),
             "the broker had already ended:\n{}",
-            process.output()
+            process.last_output()
         );
         process.signal(signal);
         let exit = process.wait_for_exit(LIMIT);
@@ -360,7 +368,7 @@ impl Broker {
         exit
     }
 
-    /// Waits until the broker ends by itself and returns its exit status and last output.
+    /// Waits until the broker ends by itself and returns its exit status and output.
     #[track_caller]
     pub fn wait_for_exit(&mut self) -> (ExitStatus, String) {
         let process = self.process.take().expect("it was started");
@@ -410,12 +418,27 @@ impl Broker {
         self.directory.path().join("data")
     }
 
-    /// The last lines of output of all processes of this broker.
+    /// The output of all processes of this broker. The latest lines of a running one may be missing.
     pub fn output(&self) -> String {
+        self.lines().join("\n")
+    }
+
+    /// The end of the output, for the message of a failure.
+    pub fn last_output(&self) -> String {
+        last_lines(&self.lines())
+    }
+
+    fn lines(&self) -> Vec<String> {
         let mut lines = self.earlier_output.clone();
         lines.extend(self.process.iter().flat_map(RunningProgram::lines));
-        let kept = lines.len().saturating_sub(60);
-        lines[kept..].join("\n")
+        lines
+    }
+
+    /// Waits until the running process has logged a line with this text, and returns the line.
+    #[track_caller]
+    pub fn wait_for_log(&self, text: &str) -> String {
+        let is_wanted = |line: &str| line.contains(text);
+        self.process().wait_for_line(0, is_wanted, LIMIT)
     }
 
     pub fn resident_bytes(&self) -> u64 {
@@ -430,23 +453,17 @@ impl Broker {
         assert!(self.kind == BrokerKind::ApacheKafka || after < before + (64 << 20));
     }
 
-    /// Waits up to a minute until the condition is true.
+    /// Waits until the condition is true.
     #[track_caller]
-    pub fn wait_until(&self, description: &str, mut condition: impl FnMut() -> bool) {
-        let end = Instant::now() + LIMIT;
-        while !condition() {
-            if Instant::now() > end {
-                panic!("not within a minute: {description}\n{}", self.output());
-            }
-            std::thread::park_timeout(Duration::from_millis(5));
-        }
+    pub fn wait_until(&self, description: &str, condition: impl FnMut() -> bool) {
+        crate::wait::wait_until(description, condition);
     }
 }
 
 impl Drop for Broker {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let (address, output) = (self.bootstrap(), self.output());
+            let (address, output) = (self.bootstrap(), self.last_output());
             eprintln!("--- last output of the broker at {address} ---\n{output}\n---");
         }
     }

@@ -39,6 +39,7 @@ pub mod tool_steps;
 pub mod tools;
 pub mod topics;
 pub mod transactions;
+pub mod wait;
 pub mod wire;
 
 /// Skips a test that is only about the binary `barnabas` if another broker is tested.

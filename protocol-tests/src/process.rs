@@ -115,6 +115,11 @@ impl RunningProgram {
         self.state.lock().lines.clone()
     }
 
+    /// The lines from number `from` on.
+    pub fn lines_from(&self, from: usize) -> Vec<String> {
+        self.state.lock().lines[from..].to_vec()
+    }
+
     pub fn line_count(&self) -> usize {
         self.state.lock().lines.len()
     }
@@ -143,12 +148,12 @@ impl RunningProgram {
                 "{} ended ({:?}) without writing the expected line; its output:\n{}",
                 self.name,
                 self.exit(),
-                self.output()
+                self.last_output()
             ),
             None => panic!(
                 "{} did not write the expected line within {limit:?}; its output:\n{}",
                 self.name,
-                self.output()
+                self.last_output()
             ),
         }
     }
@@ -159,7 +164,7 @@ impl RunningProgram {
             state.exit.filter(|_| state.open_streams == 0)
         });
         exit.unwrap_or_else(|| {
-            let (name, output) = (&self.name, self.output());
+            let (name, output) = (&self.name, self.last_output());
             panic!("{name} did not end within {limit:?}; its output:\n{output}")
         })
     }
@@ -181,11 +186,19 @@ impl RunningProgram {
             });
     }
 
+    /// All output that has been read so far. The latest lines of a running program may be missing.
     pub fn output(&self) -> String {
-        let lines = self.lines();
-        let kept = lines.len().saturating_sub(60);
-        lines[kept..].join("\n")
+        self.state.lock().lines.join("\n")
     }
+
+    /// The end of the output, for the message of a failure.
+    pub fn last_output(&self) -> String {
+        last_lines(&self.state.lock().lines)
+    }
+}
+
+pub(crate) fn last_lines(lines: &[String]) -> String {
+    lines[lines.len().saturating_sub(60)..].join("\n")
 }
 
 impl Drop for RunningProgram {
