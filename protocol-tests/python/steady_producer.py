@@ -1,17 +1,17 @@
-"""Sends about twenty records every 30 ms until a line arrives on standard input: steady_producer.py BOOTSTRAP TOPIC
+"""Sends two records to each partition every 100 ms: steady_producer.py BOOTSTRAP TOPIC PARTITIONS
 
-Keys and values are the numbers from 0 on. Prints how many records were delivered; none may fail.
+Values are the numbers from 0 on. After a line on standard input, each partition gets its last records, so that their
+commits replace any that a rebalance has refused. Prints how many records were delivered; none may fail.
 """
 
 import sys
 import threading
-import time
 
 from confluent_kafka import Producer
 
 import tls
 
-BOOTSTRAP, TOPIC = sys.argv[1:3]
+BOOTSTRAP, TOPIC, PARTITIONS = sys.argv[1], sys.argv[2], int(sys.argv[3])
 stop = threading.Event()
 failures = []
 
@@ -36,12 +36,13 @@ producer = Producer(
     }
 )
 number = 0
-while not stop.is_set():
-    for _ in range(20):
-        producer.produce(TOPIC, key=str(number), value=str(number), on_delivery=delivered)
+is_last = False
+while not is_last:
+    is_last = stop.wait(0.1)
+    for _ in range(2 * PARTITIONS):
+        producer.produce(TOPIC, value=str(number), partition=number % PARTITIONS, on_delivery=delivered)
         number += 1
     producer.poll(0)
-    time.sleep(0.03)
 left = producer.flush(60)
 assert left == 0 and not failures, (left, failures[:3])
 print("delivered", number)

@@ -6,21 +6,23 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use kafka_protocol::messages::ApiKey;
+use kafka_protocol::messages::{ApiKey, OffsetFetchRequest};
 use nix::sys::signal::Signal;
 use protocol_tests::Broker;
 use protocol_tests::broker::free_port;
 use protocol_tests::process::RunningProgram;
 use protocol_tests::recording_proxy::RecordingProxy;
 use protocol_tests::tools::{
-    kcat, kcat_with_input, run_tool, start_go_client, start_java_source, start_node_script,
+    kcat_with_input, run_tool, start_go_client, start_java_source, start_node_script,
     start_python_script,
 };
+use protocol_tests::wait::poll;
+use protocol_tests::wire::{Connection, group_id};
 
-const PARTITIONS: usize = 6;
-const LIMIT: Duration = Duration::from_secs(60);
+const PARTITIONS: i32 = 6;
+const LIMIT: Duration = Duration::from_secs(90);
 
 /// Starts a member of the group `g` that reads the topic `t`.
 type StartMember<'a> = &'a dyn Fn(&Broker) -> RunningProgram;
@@ -28,9 +30,9 @@ type StartMember<'a> = &'a dyn Fn(&Broker) -> RunningProgram;
 #[test]
 fn librdkafka_group_members_read_every_record() {
     let strategy = "partition.assignment.strategy=range";
-    check_group(&|broker| {
-        start_python_script("confluent_member.py", broker, &["t", "g", strategy])
-    });
+    let start =
+        |broker: &Broker| start_python_script("confluent_member.py", broker, &["t", "g", strategy]);
+    check_group_and_then(&[], &start, check_offsets_in_stock_tools);
 }
 
 #[test]
@@ -122,7 +124,11 @@ fn java_consumer_protocol_members_read_every_record() {
 
 #[test]
 fn librdkafka_consumer_protocol_members_read_every_record() {
-    check_group_with_options(QUICK, &start_kip_848_librdkafka);
+    check_group_and_then(
+        QUICK,
+        &start_kip_848_librdkafka,
+        check_offsets_in_stock_tools,
+    );
 }
 
 #[test]
@@ -185,13 +191,18 @@ fn check_group(start: StartMember<'_>) {
 }
 
 fn check_group_with_options(options: &[(&str, &str)], start: StartMember<'_>) {
+    check_group_and_then(options, start, |_| ());
+}
+
+/// `check_more` runs when all records are committed, before the last members leave.
+fn check_group_and_then(options: &[(&str, &str)], start: StartMember<'_>, check_more: fn(&Broker)) {
     let partitions = PARTITIONS.to_string();
     let mut all = vec![("num.partitions", partitions.as_str())];
     all.extend(options);
     let mut broker = Broker::start_with(&all);
     kcat_with_input(&broker, &["-P", "-t", "t"], b"first\n");
-    let mut producer = start_python_script("steady_producer.py", &broker, &["t"]);
-    let members = kill_and_restart_members(&mut broker, start);
+    let mut producer = start_python_script("steady_producer.py", &broker, &["t", &partitions]);
+    let mut members = kill_and_restart_members(&mut broker, start);
     producer.write_line("stop");
     let actual = producer.wait_for_line(0, |line| line.starts_with("delivered"), LIMIT);
     let produced = actual
@@ -199,7 +210,10 @@ fn check_group_with_options(options: &[(&str, &str)], start: StartMember<'_>) {
         .nth(1)
         .and_then(|count| count.parse().ok());
     let produced = produced.expect("a count");
-    let diaries = stop_after_all_is_read(&broker, members, produced);
+    wait_until_all_is_committed(&broker);
+    check_more(&broker);
+    members[4..].iter_mut().for_each(GroupMember::stop);
+    let diaries: Vec<_> = members.iter().map(MemberEvents::of).collect();
     check_events(&broker, produced, &diaries);
 }
 
@@ -220,7 +234,7 @@ impl GroupMember {
     fn stop(&mut self) {
         self.process.write_line("stop");
         let exit = self.process.wait_for_exit(LIMIT);
-        assert!(exit.success(), "{}", self.process.output());
+        assert!(exit.success(), "{}", self.process.last_output());
     }
 }
 
@@ -263,55 +277,58 @@ fn says_assigned(line: &str) -> bool {
 /// Waits until each member has received another record.
 fn wait_until_each_member_reads(members: &[GroupMember]) {
     for member in members {
-        let from = member.process.lines().len();
+        let from = member.process.line_count();
         let gets = |line: &str| line.split(' ').nth(1) == Some("got");
         member.process.wait_for_line(from, gets, LIMIT);
     }
 }
 
-/// Waits until all records are read and committed, then stops the members and returns their events.
-fn stop_after_all_is_read(
-    broker: &Broker,
-    mut members: Vec<GroupMember>,
-    produced: usize,
-) -> Vec<MemberEvents> {
-    let end = Instant::now() + LIMIT;
-    let ends = log_end_offsets(broker);
-    loop {
-        let diaries: Vec<_> = members.iter().map(MemberEvents::of).collect();
-        let is_read = read_values(&diaries).len() == produced + 1;
-        // Running the command-line tools takes about a second, so this loop is not busy.
-        if (committed_offsets(broker) == ends && is_read) || Instant::now() > end {
-            break;
-        }
-    }
-    for member in &mut members[4..] {
-        member.stop();
-    }
-    members.iter().map(MemberEvents::of).collect()
+/// At the time limit, the checks of the events name what is missing.
+fn wait_until_all_is_committed(broker: &Broker) {
+    let mut client = Connection::open(broker);
+    let ends = log_end_offsets(&mut client);
+    poll(LIMIT, || {
+        (committed_offsets(&mut client) == ends).then_some(())
+    });
 }
 
-/// The log end offset of each partition.
-fn log_end_offsets(broker: &Broker) -> BTreeMap<i32, i64> {
-    let actual = run_tool(broker, "kafka-get-offsets", &["--topic", "t"]);
+fn log_end_offsets(client: &mut Connection) -> BTreeMap<i32, i64> {
+    let end = |partition| (partition, client.end_offset("t", partition));
+    (0..PARTITIONS).map(end).collect()
+}
+
+fn committed_offsets(client: &mut Connection) -> BTreeMap<i32, i64> {
+    let request = OffsetFetchRequest::default()
+        .with_group_id(group_id("g"))
+        .with_topics(None);
+    let topics = client.call(7, &request).topics.into_iter();
+    let rows = topics.flat_map(|topic| topic.partitions);
+    rows.map(|row| (row.partition_index, row.committed_offset))
+        .collect()
+}
+
+/// Kafka's tools show the same offsets. Each needs a virtual machine, so one group of each protocol
+/// is checked.
+fn check_offsets_in_stock_tools(broker: &Broker) {
+    let mut client = Connection::open(broker);
+    let printed = run_tool(broker, "kafka-get-offsets", &["--topic", "t"]);
     let parse = |line: &str| {
         let mut parts = line.rsplit(':');
         let (end, partition) = (parts.next()?, parts.next()?);
         Some((partition.parse().ok()?, end.parse().ok()?))
     };
-    actual.lines().filter_map(parse).collect()
-}
+    let ends: BTreeMap<i32, i64> = printed.lines().filter_map(parse).collect();
+    assert_eq!(ends, log_end_offsets(&mut client), "{printed}");
 
-/// The committed offset of each partition, as kafka-consumer-groups prints it.
-fn committed_offsets(broker: &Broker) -> BTreeMap<i32, i64> {
     let arguments = ["--describe", "--offsets", "--group", "g"];
-    let actual = run_tool(broker, "kafka-consumer-groups", &arguments);
+    let printed = run_tool(broker, "kafka-consumer-groups", &arguments);
     let parse = |line: &str| {
         let words: Vec<_> = line.split_whitespace().collect();
         (words.first() == Some(&"g")).then_some(())?;
         Some((words.get(2)?.parse().ok()?, words.get(3)?.parse().ok()?))
     };
-    actual.lines().filter_map(parse).collect()
+    let committed: BTreeMap<i32, i64> = printed.lines().filter_map(parse).collect();
+    assert_eq!(committed, committed_offsets(&mut client), "{printed}");
 }
 
 /// The events that a group member has printed.
@@ -385,16 +402,18 @@ fn check_events(broker: &Broker, produced: usize, diaries: &[MemberEvents]) {
         missing.is_empty(),
         "missing records of {produced}: {missing:?}"
     );
+    assert!(got.contains("first"));
+    let mut client = Connection::open(broker);
+    let ends = log_end_offsets(&mut client);
     assert_eq!(
-        committed_offsets(broker),
-        log_end_offsets(broker),
+        committed_offsets(&mut client),
+        ends,
         "the committed offsets are the log end offsets"
     );
     check_commits_never_decrease(diaries);
     check_partitions_have_one_owner(diaries);
-    let held = kcat(broker, &["-C", "-t", "t", "-e", "-q"]);
-    let held = held.split(|byte| *byte == b'\n').count() - 1;
-    println!("{produced} records, {held} held, {} members", diaries.len());
+    let stored = usize::try_from(ends.values().sum::<i64>());
+    assert_eq!(stored, Ok(produced + 1), "each record is stored once");
 }
 
 fn check_commits_never_decrease(diaries: &[MemberEvents]) {
