@@ -1,4 +1,4 @@
-"""Three producers that send without pauses: busy_producers.py BOOTSTRAP CODEC
+"""Three producers that keep pace with each other: busy_producers.py BOOTSTRAP CODEC
 
 Each has its own topic and prints its acknowledged records as
 
@@ -18,6 +18,8 @@ from numbered import PARTITIONS, value
 
 BOOTSTRAP, CODEC = sys.argv[1:3]
 UNACKED = 400
+# How many records a producer may be ahead of the slowest, which reconnects up to a second later.
+LEAD = 1000
 
 TOPICS = {
     "acks-one": {"acks": 1},
@@ -47,8 +49,8 @@ class BusyProducer:
             }
         )
 
-    def fill(self):
-        while self.unacked < UNACKED:
+    def fill(self, most):
+        while self.unacked < UNACKED and sum(self.sent) < most:
             partition = self.unacked % PARTITIONS
             number = self.sent[partition]
             self.producer.produce(
@@ -82,7 +84,7 @@ def main():
     producers = [BusyProducer(topic, settings) for topic, settings in TOPICS.items()]
     while not stop.is_set():
         for one in producers:
-            one.fill()
+            one.fill(min(sum(other.sent) for other in producers) + LEAD)
             one.producer.poll(0.005)
     for one in producers:
         left = one.producer.flush(100)

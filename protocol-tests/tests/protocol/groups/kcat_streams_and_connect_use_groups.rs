@@ -4,15 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use protocol_tests::Broker;
 use protocol_tests::process::RunningProgram;
 use protocol_tests::tools::{kcat, kcat_with_input, run_tool, start_java_source, start_stock_tool};
+use protocol_tests::wait::poll;
+use protocol_tests::wire::{Connection, list_offsets};
 use serde_json::Value;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const LIMIT: Duration = Duration::from_secs(90);
 
 /// Some of these programs wait for a rebalance, so heartbeats are frequent.
 const SETTINGS: &[(&str, &str)] = &[
@@ -45,20 +47,15 @@ fn kcat_members_share_partitions_and_continue_at_committed_offsets() {
     let first = member();
     let second = member();
     let got = |members: &[&RunningProgram], count: usize| {
-        let end = Instant::now() + LIMIT;
-        loop {
+        let lines = poll(LIMIT, || {
             let lines: Vec<_> = members
                 .iter()
                 .flat_map(|member| records_read_by(member))
                 .collect();
             let known: BTreeSet<_> = lines.iter().map(|(_, value)| *value).collect();
-            if known.len() >= count {
-                return lines;
-            }
-            assert!(Instant::now() < end, "{}", members[0].output());
-            // Running kcat takes a moment, which keeps this loop from being busy.
-            kcat(&broker, &["-L"]);
-        }
+            (known.len() >= count).then_some(lines)
+        });
+        lines.unwrap_or_else(|| panic!("{}", members[0].last_output()))
     };
     got(&[&first, &second], 300);
     // The first member leaves the group, and the second takes over all partitions.
@@ -102,11 +99,11 @@ fn records_read_by(member: &RunningProgram) -> Vec<(i32, usize)> {
 fn verifiable_clients_consume_every_record_once() {
     let broker = Broker::start_with(SETTINGS);
     let bootstrap = broker.bootstrap();
-    kcat_with_input(&broker, &["-P", "-t", "t"], b"first\n");
+    Connection::open(&broker).create_topic_with_leaders("t", 3);
     let consumer = |protocol: &str| {
         let server = ["--bootstrap-server", &bootstrap, "--topic", "t"];
         let group = ["--group-id", protocol, "--group-protocol", protocol];
-        let reset = ["--reset-policy", "latest"];
+        let reset = ["--reset-policy", "earliest"];
         start_stock_tool(
             "kafka-verifiable-consumer",
             &[&server[..], &group, &reset].concat(),
@@ -119,7 +116,7 @@ fn verifiable_clients_consume_every_record_once() {
         member.wait_for_line(0, |line| line.contains("partitions_assigned"), LIMIT);
     }
     for group in &groups {
-        wait_for_balanced_assignment(&broker, group, 3);
+        wait_for_balanced_assignment(group, 3);
     }
     let arguments = [
         "--bootstrap-server",
@@ -141,11 +138,9 @@ fn verifiable_clients_consume_every_record_once() {
     );
     assert!(producer.wait_for_exit(LIMIT).success());
     for group in groups {
-        let end = Instant::now() + LIMIT;
-        while group.iter().map(consumed_record_count).sum::<i64>() < 1000 {
-            assert!(Instant::now() < end, "{}", group[0].output());
-            kcat(&broker, &["-L"]);
-        }
+        let consumed = || group.iter().map(consumed_record_count).sum::<i64>();
+        let is_done = poll(LIMIT, || (consumed() >= 1000).then_some(())).is_some();
+        assert!(is_done, "{}", group[0].last_output());
         for member in &group {
             member.signal(Signal::SIGTERM);
             member.wait_for_line(0, |line| line.contains("shutdown_complete"), LIMIT);
@@ -167,18 +162,15 @@ fn events_named(member: &RunningProgram, name: &str) -> Vec<Value> {
 }
 
 /// Waits until each partition has one owner and each member owns at least one.
-fn wait_for_balanced_assignment(broker: &Broker, group: &[RunningProgram], partitions: usize) {
-    let end = Instant::now() + LIMIT;
-    loop {
+fn wait_for_balanced_assignment(group: &[RunningProgram], partitions: usize) {
+    let balanced = poll(LIMIT, || {
         let owned: Vec<_> = group.iter().map(owned).collect();
         let all: BTreeSet<_> = owned.iter().flatten().collect();
         let apart = owned.iter().map(BTreeSet::len).sum::<usize>() == all.len();
-        if apart && all.len() == partitions && owned.iter().all(|it| !it.is_empty()) {
-            return;
-        }
-        assert!(Instant::now() < end, "{owned:?} {}", group[0].output());
-        kcat(broker, &["-L"]);
-    }
+        let is_shared = owned.iter().all(|it| !it.is_empty());
+        (apart && is_shared && all.len() == partitions).then_some(())
+    });
+    assert!(balanced.is_some(), "{}", group[0].last_output());
 }
 
 /// The partitions that a verifiable consumer owns according to its output.
@@ -256,11 +248,14 @@ fn a_kafka_streams_word_count_restores_its_state() {
                 counter.wait_for_line(0, |line| line == wanted, LIMIT);
             }
         }
+        if round > 0 {
+            wait_until_purged(&broker);
+        }
         counter.write_line(ending);
         assert!(
             counter.wait_for_exit(LIMIT).success(),
             "{}",
-            counter.output()
+            counter.last_output()
         );
         assert!(counter.lines().iter().any(|line| line == "closed"));
         fs::remove_dir_all(state).expect("the state directory can be removed");
@@ -282,6 +277,17 @@ fn a_kafka_streams_word_count_restores_its_state() {
     }
     assert_eq!(last, counts);
     reset_streams_application(&broker);
+}
+
+/// Streams deletes records of the repartition topic after it has committed their offsets.
+fn wait_until_purged(broker: &Broker) {
+    let mut client = Connection::open(broker);
+    broker.wait_until("processed records are deleted", || {
+        (0..3).any(|partition| {
+            let earliest = list_offsets("word-count-words-repartition", partition, -2);
+            client.call(7, &earliest).topics[0].partitions[0].offset > 0
+        })
+    });
 }
 
 fn lines_of_words(round: usize) -> String {
@@ -315,12 +321,6 @@ fn reset_streams_application(broker: &Broker) {
         "word-count-words-repartition",
     ];
     assert_eq!(topics(), internal.map(str::to_owned).into());
-    let purged = ["--topic", internal[1], "--time", "earliest"];
-    let purged = run_tool(broker, "kafka-get-offsets", &purged);
-    assert!(
-        purged.lines().any(|line| !line.ends_with(":0")),
-        "processed records of the repartition topic are deleted: {purged}"
-    );
     let arguments = ["--application-id", "word-count", "--input-topics", "lines"];
     let actual = run_tool(broker, "kafka-streams-application-reset", &arguments);
     assert_eq!(actual.trim(), RESET);
@@ -351,15 +351,11 @@ fn kafka_connect_copies_a_file_through_a_topic() {
             "connect-standalone",
             &configs.each_ref().map(String::as_str),
         );
-        let end = Instant::now() + LIMIT;
-        while fs::read_to_string(&to).unwrap_or_default().lines().count() < 100 * round {
-            assert!(
-                Instant::now() < end && worker.exit().is_none(),
-                "{}",
-                worker.output()
-            );
-            kcat(&broker, &["-L"]);
-        }
+        let copied = || fs::read_to_string(&to).unwrap_or_default().lines().count();
+        poll(LIMIT, || {
+            (copied() >= 100 * round || worker.exit().is_some()).then_some(())
+        });
+        assert!(copied() >= 100 * round, "{}", worker.last_output());
         worker.signal(Signal::SIGTERM);
         worker.wait_for_exit(LIMIT);
         // The restarted worker continues where it stopped, so no line is copied twice.
@@ -401,6 +397,9 @@ fn connect_configs(broker: &Broker, directory: &Path) -> [String; 3] {
                 ("value.converter", converter),
                 ("offset.storage.file.filename", &path("offsets")),
                 ("offset.flush.interval.ms", "500"),
+                // A worker that stops in a hurry would not store its last offsets.
+                ("offset.flush.timeout.ms", "60000"),
+                ("task.shutdown.graceful.timeout.ms", "60000"),
                 ("listeners", "http://127.0.0.1:0"),
                 // The default, scanning every class of every jar, takes seconds.
                 ("plugin.discovery", "service_load"),

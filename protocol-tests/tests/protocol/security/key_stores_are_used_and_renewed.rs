@@ -4,12 +4,14 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use protocol_tests::Broker;
 use protocol_tests::broker::free_port;
 use protocol_tests::process::{Output, run};
-use protocol_tests::tools::{run_stock_tool, run_tool};
+use protocol_tests::tools::run_stock_tool;
+use protocol_tests::wait::wait_until;
+use protocol_tests::wire::Connection;
 use tempfile::TempDir;
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -47,7 +49,9 @@ impl Stores {
     #[track_caller]
     fn keytool(&self, store: &str, arguments: &str) {
         let common = format!("-noprompt -keystore {store} -storepass {PASSWORD}");
-        self.run("keytool", &format!("{arguments} {common}"));
+        // The optimizing compiler takes more time than it saves in such a short run.
+        let quick = "-J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC";
+        self.run("keytool", &format!("{quick} {arguments} {common}"));
     }
 
     /// Creates a key whose certificate has these names and is signed by itself.
@@ -148,7 +152,7 @@ fn the_documented_stores_and_options_work() {
     .unwrap();
     let (address, file) = (format!("localhost:{port}"), properties.to_str().unwrap());
     let common = ["--bootstrap-server", &address, "--topic", "t"];
-    run_tool(&broker, "kafka-topics", &["--create", "--topic", "t"]);
+    Connection::open(&broker).create_topic_with_leaders("t", 1);
     let produce = [&common[..], &["--producer.config", file]].concat();
     run_stock_tool("kafka-console-producer", &produce, b"encrypted\n").expect_success();
     let consume = [
@@ -182,13 +186,9 @@ fn presented_certificate(port: u16) -> String {
 /// The broker responds to kafka-configs before it uses the new certificate.
 #[track_caller]
 fn wait_for_other_certificate(port: u16, old: &str) {
-    let deadline = Instant::now() + LIMIT;
-    while presented_certificate(port) == old {
-        assert!(
-            Instant::now() < deadline,
-            "the old certificate is still used"
-        );
-    }
+    wait_until("the new certificate is used", || {
+        presented_certificate(port) != old
+    });
 }
 
 #[track_caller]

@@ -27,9 +27,10 @@ fn acknowledged_records_survive_repeated_kills() {
     let mut producers = start_python_script("busy_producers.py", &broker, &[codec]);
 
     let began = Instant::now();
+    let (mut parsed_lines, mut last_acked) = (0, BTreeMap::new());
     for kill in 0..KILLS {
-        // Wait for an acknowledgement in each topic: an idempotent producer reconnects late.
-        let from = producers.lines().len();
+        // Acknowledgements count once all producers are busy: an idempotent one reconnects late.
+        let from = producers.line_count();
         let wanted = random.number_between(1, 3000);
         let (mut acks, mut quiet) = (0, BTreeSet::from(TOPICS));
         producers.wait_for_line(
@@ -37,16 +38,21 @@ fn acknowledged_records_survive_repeated_kills() {
             |line| {
                 assert!(!line.starts_with("failed "), "{line}");
                 if let Some(acked) = line.strip_prefix("acked ") {
-                    acks += 1;
                     quiet.retain(|topic| !acked.starts_with(topic));
+                    acks += usize::from(quiet.is_empty());
                 }
-                acks >= wanted && quiet.is_empty()
+                acks >= wanted
             },
             LIMIT,
         );
         println!("{:>6.1} s: kill {kill}", began.elapsed().as_secs_f64());
         broker.kill();
-        let acked = parse_records("acked", producers.lines());
+        let lines = producers.lines_from(parsed_lines);
+        parsed_lines += lines.len();
+        for (partition, records) in parse_records("acked", lines) {
+            let last = last_acked.entry(partition).or_insert(-1);
+            *last = records.into_keys().fold(*last, i64::max);
+        }
         if random.number_below(4) == 0 {
             // Kill the broker again during the recovery from the last kill.
             broker.launch();
@@ -55,8 +61,7 @@ fn acknowledged_records_survive_repeated_kills() {
         }
         broker.restart();
         let mut connection = Connection::open(&broker);
-        for ((topic, partition), records) in &acked {
-            let last = records.keys().next_back().copied().unwrap_or(-1);
+        for ((topic, partition), &last) in &last_acked {
             let end = connection.end_offset(topic, *partition);
             assert!(
                 end > last,
@@ -71,7 +76,7 @@ fn acknowledged_records_survive_repeated_kills() {
     assert!(
         exit.success(),
         "the producers ended with {exit}:\n{}",
-        producers.output()
+        producers.last_output()
     );
     assert_eq!(lines.iter().find(|line| line.starts_with("failed ")), None);
 
