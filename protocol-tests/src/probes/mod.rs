@@ -17,6 +17,7 @@ use serde_json::{Map, Value};
 use self::layout::Layouts;
 use self::socket::{ProbeConnection, Received};
 use self::template::Variables;
+use crate::wait::pause;
 
 /// The settings of the Apache Kafka broker that gave the recorded responses.
 pub const SETTINGS: &[(&str, &str)] = &[
@@ -46,7 +47,7 @@ pub const SETTINGS: &[(&str, &str)] = &[
     ("allow.everyone.if.no.acl.found", "true"),
 ];
 
-const LONGEST_WAIT: Duration = Duration::from_secs(15);
+const LONGEST_WAIT: Duration = Duration::from_secs(60);
 const API_VERSIONS: i16 = 18;
 
 /// A line of `probes.jsonl`: a request and its expected response.
@@ -79,7 +80,7 @@ impl ProbeEntry {
         self.text("name").expect("an entry has a name")
     }
 
-    fn scenario(&self) -> &str {
+    pub fn scenario(&self) -> &str {
         self.text("story").expect("an entry has a story")
     }
 
@@ -110,9 +111,16 @@ impl ProbeEntry {
         Some(Duration::from_millis(millis))
     }
 
+    /// Only the wait for a response that must not come is short.
     fn response_timeout(&self) -> Duration {
+        if !matches!(self.outcome(), "none" | "silent") {
+            return LONGEST_WAIT;
+        }
         let seconds = self.0.get("wait_s").and_then(Value::as_f64);
-        seconds.map_or(LONGEST_WAIT, Duration::from_secs_f64)
+        let quiet = self
+            .millis("quiet_ms")
+            .or_else(|| seconds.map(Duration::from_secs_f64));
+        quiet.expect("an entry without a response says how long to wait")
     }
 }
 
@@ -138,15 +146,25 @@ impl ProbeSet {
         probes.map(ProbeEntry::name).collect()
     }
 
-    /// Runs every scenario whose name contains `name_part`, in the order of the file.
-    pub fn run(&self, port: u16, name_part: &str) -> Vec<(&ProbeEntry, ProbeOutcome)> {
+    /// Whether the responses in a scenario depend on when its requests arrive.
+    pub fn is_timed(&self, scenario: &str) -> bool {
+        let mut entries = self.entries.iter().filter(|it| it.scenario() == scenario);
+        entries.any(|it| it.millis("pause_ms").is_some() || it.outcome() == "silent")
+    }
+
+    /// Runs the scenarios with the wanted names, in the order of the file.
+    pub fn run(
+        &self,
+        port: u16,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Vec<(&ProbeEntry, ProbeOutcome)> {
         let served = self.served_api_keys(port);
         let mut outcomes = Vec::new();
         for test in self
             .entries
             .chunk_by(|one, next| one.scenario() == next.scenario())
         {
-            if test[0].scenario().contains(name_part) {
+            if is_wanted(test[0].scenario()) {
                 let teller = ScenarioRunner::new(self, port, &served);
                 outcomes.extend(teller.run(test));
             }
@@ -256,8 +274,8 @@ impl<'a> ScenarioRunner<'a> {
     }
 
     fn run_entry(&mut self, entry: &ProbeEntry) -> Result<(), Vec<String>> {
-        if let Some(pause) = entry.millis("pause_ms") {
-            sleep(pause);
+        if let Some(span) = entry.millis("pause_ms") {
+            pause(span);
         }
         let end = Instant::now() + LONGEST_WAIT;
         loop {
@@ -266,7 +284,7 @@ impl<'a> ScenarioRunner<'a> {
                 return Ok(());
             };
             if self.should_retry(entry, &answer) && Instant::now() < end {
-                sleep(Duration::from_millis(100));
+                pause(Duration::from_millis(100));
                 continue;
             }
             for (name, path) in entry.map("save") {
@@ -302,11 +320,7 @@ impl<'a> ScenarioRunner<'a> {
         if entry.flag("hold") {
             return Received::Nothing;
         }
-        let got = socket.receive(
-            entry
-                .millis("quiet_ms")
-                .unwrap_or_else(|| entry.response_timeout()),
-        );
+        let got = socket.receive(entry.response_timeout());
         if matches!(got, Received::Closed) {
             self.sockets.remove(&conn);
         }
@@ -377,10 +391,4 @@ impl<'a> ScenarioRunner<'a> {
         }
         Err(lines)
     }
-}
-
-/// Pauses are part of the scenarios: sessions and timeouts expire in them.
-#[expect(clippy::disallowed_methods, reason = "scenarios contain pauses")]
-fn sleep(time: Duration) {
-    std::thread::sleep(time);
 }

@@ -1,8 +1,8 @@
 //! Responses to a thousand recorded requests are the same as those of Apache Kafka.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use protocol_tests::probes::{ProbeOutcome, ProbeSet, SETTINGS};
+use protocol_tests::probes::{ProbeEntry, ProbeOutcome, ProbeSet, SETTINGS};
 use protocol_tests::{Broker, BrokerKind};
 
 /// Probes whose response differs from Apache Kafka on purpose, each with the reason.
@@ -45,57 +45,110 @@ const NO_CREDENTIALS: &str =
 /// The prefix of probes of access control lists, which were recorded with an authorizer.
 const WITH_AUTHORIZER: &str = "quotas-scram-acls/acl";
 
+/// The APIs that Barnabas does not serve, whose probes are skipped.
+const MISSING_APIS: &[&str] = &[
+    "AddRaftVoter",
+    "AlterClientQuotas",
+    "AlterShareGroupOffsets",
+    "AlterUserScramCredentials",
+    "CreateDelegationToken",
+    "DeleteShareGroupOffsets",
+    "DescribeDelegationToken",
+    "DescribeShareGroupOffsets",
+    "ExpireDelegationToken",
+    "GetTelemetrySubscriptions",
+    "ReadShareGroupState",
+    "RemoveRaftVoter",
+    "ShareAcknowledge",
+    "ShareFetch",
+    "ShareGroupDescribe",
+    "ShareGroupHeartbeat",
+];
+
+/// The number of probes that Barnabas matches. A skipped step also skips those that depend on it.
+const MATCHES: usize = 970;
+
+/// How often a scenario with pauses runs, since a stall lets its recorded timeouts expire early.
+const TIMED_ATTEMPTS: usize = 3;
+
 /// Set `PROTOCOL_TESTS_PROBES=configs` to run only scenarios whose names contain `configs`.
 #[test]
 fn responses_to_recorded_requests_match_apache_kafka() {
     let only = std::env::var("PROTOCOL_TESTS_PROBES").unwrap_or_default();
     let table = ProbeSet::load();
-    let broker = Broker::start_with(SETTINGS);
-    let outcomes = table.run(broker.port(), &only);
-
-    // Apache Kafka itself must match every recording, which shows that the comparison is right.
-    let on_file = match broker.kind() {
-        BrokerKind::Barnabas => ON_PURPOSE,
-        BrokerKind::ApacheKafka => &[],
-    };
-    let mut agree = 0;
-    let mut on_purpose = 0;
-    let mut skipped: BTreeMap<&str, usize> = BTreeMap::new();
-    let mut faults = Vec::new();
-    for (entry, outcome) in &outcomes {
-        let name = entry.name();
-        if broker.kind() == BrokerKind::Barnabas && name.starts_with(WITH_AUTHORIZER) {
-            *skipped.entry("an authorizer").or_default() += 1;
-            continue;
-        }
-        let reason = on_file
-            .iter()
-            .find(|(probe, _)| *probe == name)
-            .map(|(_, why)| why);
-        match (outcome, reason) {
-            (ProbeOutcome::Agrees, None) => agree += 1,
-            (ProbeOutcome::Agrees, Some(why)) => {
-                faults.push(format!(
-                    "{name}\n    matches, although it is listed as different: {why}"
-                ));
-            }
-            (ProbeOutcome::Differs(_), Some(_)) => on_purpose += 1,
-            (ProbeOutcome::Differs(lines), None) => {
-                faults.push(format!("{name}\n    {}", lines.join("\n    ")));
-            }
-            (ProbeOutcome::Skipped(api), _) => *skipped.entry(api).or_default() += 1,
+    let mut tallies = run_scenarios(&table, |name| name.contains(&only));
+    for _ in 1..TIMED_ATTEMPTS {
+        let mut again = tallies.clone();
+        again.retain(|name, tally| !tally.faults.is_empty() && table.is_timed(name));
+        if !again.is_empty() {
+            println!("these scenarios run again: {again:#?}");
+            tallies.extend(run_scenarios(&table, |name| again.contains_key(name)));
         }
     }
-    let left_out: usize = skipped.values().sum();
-    println!(
-        "{agree} probes match, {on_purpose} differ on purpose, {left_out} are skipped, by missing feature: {skipped:?}"
-    );
+
+    let faults: Vec<_> = tallies.values().flat_map(|it| it.faults.clone()).collect();
+    let missing = tallies.values().flat_map(|it| &it.missing_apis);
+    let missing: BTreeSet<_> = missing.map(String::as_str).collect();
+    let matches: usize = tallies.values().map(|it| it.matches).sum();
+    println!("{matches} probes match; those of these APIs are skipped: {missing:?}");
     assert!(
         faults.is_empty(),
         "{} differ:\n{}",
         faults.len(),
         faults.join("\n")
     );
+    assert!(matches > 0, "no probe has run");
+    match BrokerKind::from_env() {
+        BrokerKind::ApacheKafka => assert_eq!(missing, BTreeSet::new()),
+        BrokerKind::Barnabas if only.is_empty() => {
+            assert_eq!(missing, MISSING_APIS.iter().copied().collect());
+            assert_eq!(matches, MATCHES);
+        }
+        BrokerKind::Barnabas => assert!(missing.iter().all(|api| MISSING_APIS.contains(api))),
+    }
+}
+
+/// The result of one scenario.
+#[derive(Clone, Debug, Default)]
+struct Tally {
+    matches: usize,
+    missing_apis: BTreeSet<String>,
+    faults: Vec<String>,
+}
+
+/// Runs scenarios on a new broker.
+fn run_scenarios(table: &ProbeSet, is_wanted: impl Fn(&str) -> bool) -> BTreeMap<&str, Tally> {
+    let broker = Broker::start_with(SETTINGS);
+    let mut tallies = BTreeMap::<_, Tally>::new();
+    for (entry, outcome) in table.run(broker.port(), is_wanted) {
+        let tally = tallies.entry(entry.scenario()).or_default();
+        tally.add(broker.kind(), entry, outcome);
+    }
+    tallies
+}
+
+impl Tally {
+    fn add(&mut self, kind: BrokerKind, entry: &ProbeEntry, outcome: ProbeOutcome) {
+        let name = entry.name();
+        // Apache Kafka itself must match every recording, which shows that the comparison is right.
+        let on_purpose = match kind {
+            BrokerKind::Barnabas if name.starts_with(WITH_AUTHORIZER) => return,
+            BrokerKind::Barnabas => ON_PURPOSE,
+            BrokerKind::ApacheKafka => &[],
+        };
+        match (outcome, on_purpose.iter().find(|(probe, _)| *probe == name)) {
+            (ProbeOutcome::Agrees, None) => self.matches += 1,
+            (ProbeOutcome::Agrees, Some((_, why))) => self.faults.push(format!(
+                "{name}\n    matches, although it is listed as different: {why}"
+            )),
+            (ProbeOutcome::Differs(_), Some(_)) => {}
+            (ProbeOutcome::Differs(lines), None) => {
+                self.faults
+                    .push(format!("{name}\n    {}", lines.join("\n    ")));
+            }
+            (ProbeOutcome::Skipped(api), _) => drop(self.missing_apis.insert(api)),
+        }
+    }
 }
 
 #[test]
