@@ -13,10 +13,12 @@ use kafka_protocol::messages::offset_commit_request::{
 use protocol_tests::log_dirs::SmallFileSystem;
 use protocol_tests::process::RunningProgram;
 use protocol_tests::tools::start_python_script;
+use protocol_tests::wait::pause;
 use protocol_tests::wire::{Connection, group_id, topic_name};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
 const COORDINATOR_LOAD_IN_PROGRESS: i16 = 14;
+const LOADED: &str = "loaded groups";
 const MEMBERS: usize = 3;
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -79,14 +81,17 @@ fn a_group_keeps_its_assignment_while_commits_are_refused() {
         commit(&mut client) == COORDINATOR_LOAD_IN_PROGRESS
     });
     for _ in 0..seconds {
-        std::thread::park_timeout(Duration::from_secs(1));
+        pause(Duration::from_secs(1));
         assert_eq!(commit(&mut client), COORDINATOR_LOAD_IN_PROGRESS);
     }
     disk.free();
     assert_eq!(commit(&mut client), 0);
     all_commit(&broker, &members);
 
-    assert_eq!(rebalances(), before, "{}", members.output());
-    let loads = broker.output().matches("loaded groups").count();
-    assert_eq!(loads, 0, "{}", broker.output());
+    assert_eq!(rebalances(), before, "{}", members.last_output());
+    broker.kill();
+    assert_eq!(broker.output().matches(LOADED).count(), 0);
+    // A restart does read the log, which shows that these are the words to look for.
+    broker.restart();
+    broker.wait_for_log(LOADED);
 }
