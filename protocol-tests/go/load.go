@@ -20,7 +20,7 @@ func checkedLoad(bootstrap, topic string, partitions int) {
 		kgo.MetadataMinAge(250 * time.Millisecond),
 		kgo.MetadataMaxAge(3 * time.Second),
 		kgo.DialTimeout(3 * time.Second),
-		kgo.RequestTimeoutOverhead(2 * time.Second),
+		kgo.RequestTimeoutOverhead(5 * time.Second),
 	}
 	for range 2 {
 		go consumeLoad(open(append(common,

@@ -24,7 +24,7 @@ async function test(topic) {
 }
 
 async function writeAndRead(broker, topic) {
-  const kafka = new Kafka({ brokers: [broker], logLevel: logLevel.ERROR });
+  const kafka = new Kafka({ brokers: [broker], logLevel: logLevel.ERROR, connectionTimeout: 30000 });
   const expected = Array.from({ length: recordCount }, (_, number) => `${topic} ${number}`);
 
   const producer = kafka.producer({ allowAutoTopicCreation: true });

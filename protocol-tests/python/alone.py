@@ -31,17 +31,17 @@ def main():
 
         producer = Producer({"bootstrap.servers": "localhost:9092"})
         producer.produce("alone", b"a record")
-        if producer.flush(10):
+        if producer.flush(30):
             sys.exit("the record was not delivered")
         consumer = Consumer({"bootstrap.servers": "localhost:9092", "group.id": "unused"})
         consumer.assign([TopicPartition("alone", 0, OFFSET_BEGINNING)])
-        message = consumer.poll(10)
+        message = consumer.poll(30)
         if message is None or message.value() != b"a record":
             sys.exit(f"got {message and message.value()}")
         consumer.close()
 
         broker.send_signal(signal.SIGTERM)
-        exit_code = broker.wait(10)
+        exit_code = broker.wait(30)
         if exit_code:
             sys.exit(f"the broker ended with {exit_code} after SIGTERM")
         print("a record came back from localhost:9092")

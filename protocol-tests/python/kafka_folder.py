@@ -128,7 +128,7 @@ def check(expected):
     admin = AdminClient({"bootstrap.servers": BOOTSTRAP})
     expect("cluster id", admin.describe_cluster().result().cluster_id, expected["cluster_id"])
     topics = {topic["name"]: topic for topic in expected["topics"]}
-    names = set(admin.list_topics(timeout=10).topics)
+    names = set(admin.list_topics(timeout=60).topics)
     expect("topics", names, set(topics) | ({"made-here"} if APPENDED else set()))
     described = admin.describe_topics(TopicCollection(list(topics)))
     for name, future in described.items():

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
@@ -23,20 +23,24 @@ use crate::link::Link;
 use crate::log_dirs::paths_in;
 use crate::process::run;
 use crate::topics::create_request;
+use crate::wait::{LIMIT, poll};
 use crate::wire::{Connection, list_offsets, metadata, topic_name};
 use crate::{Broker, BrokerKind, certificates};
 
-/// The time limit for a condition, which may need several elections on a busy machine.
-const LIMIT: Duration = Duration::from_secs(90);
-
 /// How long a node has for a response before it counts as unreachable.
-const RESPONSE_LIMIT: Duration = Duration::from_secs(2);
+const RESPONSE_LIMIT: Duration = Duration::from_secs(10);
 
-/// Options with which a lost node is noticed within seconds, and the first group starts quickly.
+/// The option with which the active controller stays the same although a node stalls. Kafka's
+/// default is two seconds.
+pub const STEADY_QUORUM: (&str, &str) = ("controller.quorum.fetch.timeout.ms", "6000");
+
+/// Options with which a lost node is noticed within seconds, but one that only stalls is kept, and
+/// with which the first group starts quickly.
 pub const QUICK_FAILOVER: &[(&str, &str)] = &[
-    ("broker.session.timeout.ms", "3000"),
+    ("broker.session.timeout.ms", "6000"),
     ("broker.heartbeat.interval.ms", "500"),
-    ("replica.lag.time.max.ms", "3000"),
+    ("replica.lag.time.max.ms", "6000"),
+    STEADY_QUORUM,
     ("offsets.topic.num.partitions", "3"),
     ("group.initial.rebalance.delay.ms", "0"),
 ];
@@ -458,7 +462,7 @@ impl Cluster {
         is_wanted: impl Fn(&[PartitionState]) -> bool,
     ) -> Vec<PartitionState> {
         let mut views = Vec::new();
-        let found = poll(|| {
+        let found = poll(LIMIT, || {
             let brokers = self.running_brokers().into_iter();
             views = brokers.map(|id| self.partitions_at(id, topic)).collect();
             let first = views.first()?;
@@ -523,6 +527,32 @@ impl Cluster {
         })
     }
 
+    /// Makes all nodes log their requests from their next start on.
+    pub fn log_requests(&mut self) {
+        for node in &mut self.nodes {
+            let filter = "info,barnabas::api::requests=debug";
+            node.broker.set_env("BARNABAS_LOG", filter);
+        }
+    }
+
+    /// Waits until the other controllers would notice the exit of a broker at once. This needs
+    /// [`Self::log_requests`].
+    #[track_caller]
+    pub fn wait_until_watched(&self, id: i32) {
+        for controller in self.controllers().into_iter().filter(|it| *it != id) {
+            // The first request of the connection asks for versions, the second for the process.
+            let (client, mut requests) = (format!("\"controller-{controller}\""), 0);
+            let is_second = |line: &str| {
+                let is_watch = line.contains(&client) && !line.contains("listener=CONTROLLER");
+                requests += usize::from(is_watch && line.contains("ApiVersions"));
+                requests == 2
+            };
+            self.node(id).process().wait_for_line(0, is_second, LIMIT);
+        }
+        // A request is logged just before its response is sent.
+        Connection::open(self.node(id)).check_api_versions();
+    }
+
     /// Waits until a condition is true.
     #[track_caller]
     pub fn wait_until(&self, description: &str, mut condition: impl FnMut() -> bool) {
@@ -532,7 +562,7 @@ impl Cluster {
     /// Waits until `find` returns a value.
     #[track_caller]
     pub fn wait_for<T>(&self, description: &str, find: impl FnMut() -> Option<T>) -> T {
-        let Some(found) = poll(find) else {
+        let Some(found) = poll(LIMIT, find) else {
             let running = self.running_brokers();
             panic!("not within {LIMIT:?}: {description}; running brokers: {running:?}");
         };
@@ -542,17 +572,6 @@ impl Cluster {
 
 fn index(id: i32) -> usize {
     usize::try_from(id - 1).expect("node ids count from 1")
-}
-
-fn poll<T>(mut find: impl FnMut() -> Option<T>) -> Option<T> {
-    let end = Instant::now() + LIMIT;
-    loop {
-        let found = find();
-        if found.is_some() || Instant::now() > end {
-            return found;
-        }
-        thread::park_timeout(Duration::from_millis(20));
-    }
 }
 
 /// The request for a topic with the replicas of each partition.

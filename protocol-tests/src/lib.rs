@@ -4,7 +4,7 @@
 //! frames ([`wire`]). The same tests also run against Apache Kafka, which shows that a test is
 //! right; tests of our own binary are skipped there ([`skip_unless_barnabas`]).
 //!
-//! Tests do not sleep: they wait for a log line, an exit or a response, up to a time limit.
+//! Tests wait for a log line, an exit, a response or a condition ([`wait`]), up to a time limit.
 
 pub mod bench;
 pub mod broker;

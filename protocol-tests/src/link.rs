@@ -13,8 +13,8 @@ use std::time::Duration;
 use nix::libc::linger;
 use nix::sys::socket::{self, Backlog, sockopt};
 
-use crate::bench::measure::sleep;
 use crate::broker::free_port;
+use crate::wait::pause;
 
 /// The most bytes that are forwarded in one step.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -209,7 +209,7 @@ impl Shared {
             reset(&client);
             return Ok(());
         }
-        sleep(2 * delay);
+        pause(2 * delay);
         let server = TcpStream::connect(target).inspect_err(|_| reset(&client))?;
         client.set_nodelay(true)?;
         server.set_nodelay(true)?;
@@ -237,7 +237,7 @@ impl Shared {
         let mut chunk = vec![0; CHUNK_BYTES];
         while let Ok(len @ 1..) = from.read(&mut chunk) {
             let delay = self.state().take_delay(number, len, is_inward);
-            sleep(delay);
+            pause(delay);
             if !self.state().open.contains_key(&number) {
                 break;
             }

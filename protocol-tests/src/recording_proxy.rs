@@ -11,8 +11,8 @@ use bytes::Bytes;
 use kafka_protocol::messages::{ApiKey, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, HeaderVersion, Request};
 
-use crate::bench::measure::sleep;
 use crate::load::frames::{i16_at, i32_at};
+use crate::wait::pause;
 
 /// A request that passed the proxy, with its response once there is one.
 #[derive(Clone, Debug)]
@@ -128,7 +128,7 @@ fn forward_connection(
             });
             for (api, delay) in delays {
                 if *api as i16 == i16_at(frame, 4) {
-                    sleep(*delay);
+                    pause(*delay);
                 }
             }
         });

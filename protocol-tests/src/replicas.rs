@@ -16,7 +16,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::records::RecordBatchDecoder;
 
 use crate::BrokerKind;
-use crate::cluster::{Cluster, Roles};
+use crate::cluster::{Cluster, Roles, STEADY_QUORUM};
 use crate::wire::{Connection, fetch, group_id, list_offsets, produce, str_bytes, topic_name};
 
 /// The replica id with which a client reads from any replica.
@@ -29,6 +29,7 @@ pub const UNCLEAN: &[(&str, &str)] = &[("unclean.leader.election.enable", "true"
 pub const PATIENT: &[(&str, &str)] = &[
     ("broker.session.timeout.ms", "600000"),
     ("replica.lag.time.max.ms", "600000"),
+    STEADY_QUORUM,
 ];
 
 /// What one broker has stored of a partition.

@@ -2,7 +2,6 @@
 //! requests that show the outcome of transactions.
 
 use std::collections::{BTreeSet, HashMap};
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
@@ -19,6 +18,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::Request;
 use kafka_protocol::records::{Record, RecordBatchDecoder};
 
+use crate::wait::{LIMIT, poll};
 use crate::wire::{
     Connection, encode_batch, fetch, group_id, produce, record, str_bytes, topic_name,
 };
@@ -29,7 +29,6 @@ pub const TRANSACTION: i8 = 1;
 
 /// The errors of partitions and coordinators that are not ready yet, and CONCURRENT_TRANSACTIONS.
 const RETRIABLE: [i16; 8] = [3, 6, 7, 14, 15, 16, 19, 51];
-const RETRY_LIMIT: Duration = Duration::from_secs(60);
 
 /// The protocol of a producer (KIP-890).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -324,12 +323,5 @@ fn call_with_retries<R: Request>(
 
 /// Returns the first final result, or the last one at the time limit.
 fn retry<T>(mut attempt: impl FnMut() -> T, is_final: impl Fn(&T) -> bool) -> T {
-    let end = Instant::now() + RETRY_LIMIT;
-    loop {
-        let result = attempt();
-        if is_final(&result) || Instant::now() > end {
-            return result;
-        }
-        std::thread::park_timeout(Duration::from_millis(10));
-    }
+    poll(LIMIT, || Some(attempt()).filter(&is_final)).unwrap_or_else(attempt)
 }

@@ -2,7 +2,7 @@
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -20,6 +20,7 @@ use kafka_protocol::records::{
 };
 use uuid::Uuid;
 
+use crate::wait::poll;
 use crate::{Broker, BrokerKind};
 
 /// UNKNOWN_TOPIC_OR_PARTITION, LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER.
@@ -29,7 +30,10 @@ const NOT_YET: [i16; 3] = [3, 5, 6];
 const NAME: &str = "protocol-tests";
 
 /// The time limit for a response.
-const LIMIT: Duration = Duration::from_secs(20);
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// A wait time or timeout in a request that never ends within the time limit for a response.
+pub const FOR_EVER_MS: i32 = 600_000;
 
 /// A connection to a broker that sends one request at a time.
 pub struct Connection {
@@ -311,14 +315,12 @@ impl Connection {
         request: &R,
         error_code: impl Fn(&R::Response) -> i16,
     ) -> R::Response {
-        let end = Instant::now() + LIMIT;
-        loop {
-            let response = self.call(version, request);
-            let not_yet = NOT_YET.contains(&error_code(&response));
-            if !not_yet || BrokerKind::from_env() == BrokerKind::Barnabas || Instant::now() > end {
-                return response;
-            }
-        }
+        let is_final = |response: &R::Response| {
+            !NOT_YET.contains(&error_code(response))
+                || BrokerKind::from_env() == BrokerKind::Barnabas
+        };
+        let response = poll(LIMIT, || Some(self.call(version, request)).filter(is_final));
+        response.unwrap_or_else(|| self.call(version, request))
     }
 }
 

@@ -15,7 +15,6 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use nix::sys::signal::Signal;
 use rustls::ClientConfig;
 
-use super::measure::sleep;
 use crate::broker::{
     BrokerKind, CLUSTER_ID, free_port, listener_properties, without_kafka_variables,
 };
@@ -28,6 +27,7 @@ use crate::load::produce::{self, ProduceLoad};
 use crate::load::stream;
 use crate::process::{RunningProgram, run};
 use crate::tools::java;
+use crate::wait::pause;
 use crate::wire::{Connection, topic_name};
 
 /// The time limit for a start, which may include the recovery of some GiB.
@@ -435,7 +435,7 @@ impl Contestant {
             match produce::run(load) {
                 Ok(_) => return Ok(()),
                 Err(error) if Instant::now() > end => return Err(error),
-                Err(_) => sleep(Duration::from_millis(20)),
+                Err(_) => pause(Duration::from_millis(20)),
             }
         }
     }

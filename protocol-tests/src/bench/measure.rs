@@ -181,15 +181,6 @@ fn chrt(arguments: &[&str]) -> bool {
     output.is_ok_and(|output| output.status.success())
 }
 
-/// Sleeps: measurements over time have no event to wait for.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "an idle broker gives no event to wait for"
-)]
-pub fn sleep(span: Duration) {
-    std::thread::sleep(span);
-}
-
 /// Touches up to `max_bytes` of free memory. A virtual machine gets memory from its host at the
 /// first access, which would otherwise be charged to the first contestant.
 pub fn prefault(max_bytes: u64) -> io::Result<u64> {

@@ -8,7 +8,7 @@ use hdrhistogram::Histogram;
 use super::GIB;
 use super::machine::{create_topic, ms, reset_peak};
 use crate::Broker;
-use crate::bench::measure::{cpu_time, peak_resident_bytes, resident_bytes, sleep};
+use crate::bench::measure::{cpu_time, peak_resident_bytes, resident_bytes};
 use crate::load::batch::Batch;
 use crate::load::frames::TopicIdPartition;
 use crate::load::invalid;
@@ -17,6 +17,7 @@ use crate::load::paced::{self, PacedLoad};
 use crate::load::produce::BatchSender;
 use crate::random::SeededRandom;
 use crate::topics;
+use crate::wait::pause;
 use crate::wire::Connection;
 
 const KEYS: usize = 1_000_000;
@@ -43,7 +44,7 @@ pub fn run(size_gib: u64) -> io::Result<()> {
     produce_keyed_records(broker.port(), keyed, size_gib * GIB)?;
     // Wait until the written data is on disk, so that this does not disturb the measurement.
     std::process::Command::new("sync").status()?;
-    sleep(Duration::from_secs(2));
+    pause(Duration::from_secs(2));
 
     let mut alone = latency_histogram();
     let (cpu, began) = (cpu_time(pid)?, Instant::now());

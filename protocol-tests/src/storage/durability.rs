@@ -11,10 +11,11 @@ use hdrhistogram::Histogram;
 
 use super::machine::{create_topic, median, ms};
 use crate::Broker;
-use crate::bench::measure::{RealTimePriority, sleep};
+use crate::bench::measure::RealTimePriority;
 use crate::load::batch::Batch;
 use crate::load::paced::{self, PacedLoad};
 use crate::load::{invalid, latency_histogram, record_latency};
+use crate::wait::pause;
 
 const SIZE: usize = 1024;
 /// Requests per second of each producer, and the requests in a sample.
@@ -74,7 +75,7 @@ fn measure_fdatasync(path: &Path) -> io::Result<Histogram<u64>> {
         if number >= WARM_UP {
             record_latency(&mut found, began.elapsed());
         }
-        sleep(gap.saturating_sub(began.elapsed()));
+        pause(gap.saturating_sub(began.elapsed()));
     }
     Ok(found)
 }

@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 
-use crate::bench::measure::{proc_number, sleep};
+use crate::bench::measure::proc_number;
 use crate::load::frames::TopicIdPartition;
 use crate::topics;
+use crate::wait::pause;
 use crate::wire::Connection;
 
 /// The buffer size for reading whole files.
@@ -141,7 +142,7 @@ impl Drop for MemoryLimit {
             if fs::remove_dir(&self.directory).is_ok() {
                 return;
             }
-            sleep(Duration::from_millis(100));
+            pause(Duration::from_millis(100));
         }
         eprintln!("{} is left behind", self.directory.display());
     }

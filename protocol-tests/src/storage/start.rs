@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 use super::machine::{create_topic, drop_caches, open_file_count};
 use crate::Broker;
 use crate::bench::measure::{
-    bytes_read, cpu_time, peak_resident_bytes, proc_number, resident_bytes, sleep,
+    bytes_read, cpu_time, peak_resident_bytes, proc_number, resident_bytes,
 };
 use crate::load::batch::Batch;
 use crate::load::produce::{self as load, ProduceLoad};
+use crate::wait::pause;
 use crate::wire::{Connection, produce};
 
 const TOPICS: i32 = 10;
@@ -49,7 +50,7 @@ pub fn run() -> io::Result<()> {
         let pid = broker.process().pid();
         let cpu = cpu_time(pid)?;
         let read = bytes_read(pid)?;
-        sleep(Duration::from_secs(2));
+        pause(Duration::from_secs(2));
         println!(
             "start {how}: {:.2} s, {:.2} s of CPU, {:.0} MiB read, {} descriptors open, {:.0} MiB resident, {:.0} at \
              most",

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::{Cell, Figure, Goal, Measurement, ProcessLifetime, latency_figures};
 use crate::bench::contestant::{Contestant, ContestantKind};
-use crate::bench::measure::{compiler_cpu_time, cpu_time, prefault, resident_bytes, sleep};
+use crate::bench::measure::{compiler_cpu_time, cpu_time, prefault, resident_bytes};
 use crate::cluster::Cluster;
 use crate::load::batch::Batch;
 use crate::load::frames::TopicIdPartition;
@@ -16,6 +16,7 @@ use crate::load::invalid;
 use crate::load::paced::{self, PacedLoad};
 use crate::load::produce::{self, ProduceLoad};
 use crate::topics::delete_topic;
+use crate::wait::pause;
 use crate::wire::{self, Connection};
 
 pub(super) const CLUSTER: Cell = Cell {
@@ -97,7 +98,7 @@ fn measure_cluster(contestant: &Contestant) -> io::Result<Measurement> {
     Connection::open(cluster.node(1)).produce("first", -1, &[b"first"]);
     let mut figures = vec![("start_ms", milliseconds(began.elapsed()))];
 
-    sleep(Duration::from_secs(2));
+    pause(Duration::from_secs(2));
     let resident: io::Result<u64> = pids(&cluster).map(resident_bytes).sum();
     figures.push(("idle_mib", resident? as f64 / f64::from(1 << 20)));
 
@@ -210,9 +211,9 @@ fn produce_steadily(addresses: &str, topic: &str, acknowledged: &Sender<Instant>
             if acknowledged.send(Instant::now()).is_err() {
                 return;
             }
-            sleep(Duration::from_millis(1));
+            pause(Duration::from_millis(1));
         }
-        sleep(Duration::from_millis(2));
+        pause(Duration::from_millis(2));
     }
 }
 

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use super::{Cell, Figure, Goal, Measurement, ProcessLifetime, measure_cpu_time};
 use crate::bench::contestant::{Contestant, ContestantKind};
-use crate::bench::measure::{allow_many_files, resident_bytes, sleep};
+use crate::bench::measure::{allow_many_files, resident_bytes};
 use crate::load::idle;
+use crate::wait::pause;
 
 pub(super) const MEMORY: Cell = Cell {
     name: "memory",
@@ -62,7 +63,7 @@ const WATCHED: Duration = Duration::from_secs(12);
 fn measure_memory(contestant: &mut Contestant) -> io::Result<Measurement> {
     allow_many_files()?;
     contestant.start()?;
-    sleep(SETTLED / 2);
+    pause(SETTLED / 2);
     let idle = resident_bytes(contestant.pid())?;
     // The first connections load code and allocate pools that all connections share.
     let _first = idle::open_connections(contestant.port, 32)?;
@@ -95,9 +96,9 @@ fn measure_idle_cpu(contestant: &mut Contestant) -> io::Result<Measurement> {
         &targets,
         Duration::from_secs(600),
     )?;
-    sleep(SETTLED);
+    pause(SETTLED);
     let (cpu, ()) = measure_cpu_time(contestant, || {
-        sleep(WATCHED);
+        pause(WATCHED);
         Ok(())
     })?;
     Ok(Measurement {

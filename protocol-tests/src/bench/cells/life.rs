@@ -5,11 +5,12 @@ use std::time::{Duration, Instant};
 
 use super::{Cell, Figure, Goal, Measurement, ProcessLifetime};
 use crate::bench::contestant::Contestant;
-use crate::bench::measure::{cpu_time, sleep};
+use crate::bench::measure::cpu_time;
 use crate::load::batch::Batch;
 use crate::load::consume::{self, FetchLoad};
 use crate::load::frames::TopicIdPartition;
 use crate::load::produce::{self, ProduceLoad};
+use crate::wait::pause;
 use crate::wire::Connection;
 
 pub(super) const START: Cell = Cell {
@@ -105,7 +106,7 @@ fn wait_for_connection(port: u16, began: Instant) -> io::Result<()> {
         if began.elapsed() > LIMIT {
             return Err(error);
         }
-        sleep(AGAIN);
+        pause(AGAIN);
     }
     Connection::open_to_port(port).check_api_versions();
     Ok(())
@@ -121,7 +122,7 @@ fn wait_until_fetched(
         match consume::fetch_once(port, target, offset) {
             Ok(bytes) if bytes > 0 => return Ok(()),
             Err(error) if began.elapsed() > LIMIT => return Err(error),
-            Ok(_) | Err(_) => sleep(AGAIN * 4),
+            Ok(_) | Err(_) => pause(AGAIN * 4),
         }
     }
 }

@@ -77,7 +77,7 @@ fn loggers_have_the_names_and_inheritance_of_kafka() {
 
 #[test]
 fn the_request_logger_logs_requests_at_level_debug() {
-    let broker = Broker::start();
+    let mut broker = Broker::start();
     let mut client = Connection::open(&broker);
     let level = |level| [("kafka.request.logger", level)];
     assert_eq!(set_levels(&mut client, &level(Some("DEBUG"))), NONE);
@@ -87,10 +87,12 @@ fn the_request_logger_logs_requests_at_level_debug() {
     if broker.kind() == BrokerKind::Barnabas {
         // The logging configuration that the tests use for Apache Kafka may drop these lines.
         let process = broker.process();
-        process.wait_for_line(from, is_request, Duration::from_secs(20));
+        process.wait_for_line(from, is_request, Duration::from_secs(60));
         assert_eq!(set_levels(&mut client, &level(None)), NONE);
         let from = process.lines().len();
         client.check_api_versions();
-        assert!(!process.lines()[from..].iter().any(|line| is_request(line)));
+        // Only the output of a stopped broker is complete.
+        broker.stop();
+        assert!(!broker.output().lines().skip(from).any(is_request));
     }
 }

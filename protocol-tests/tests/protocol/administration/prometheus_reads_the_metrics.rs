@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use protocol_tests::tools::{kcat_with_input, start_python_script_at};
 use protocol_tests::wire::Connection;
@@ -60,16 +60,12 @@ fn compaction_updates_its_metrics() {
         .collect();
     kcat_with_input(&broker, &["-P", "-t", "keyed", "-K:"], lines.as_bytes());
 
-    let started = Instant::now();
-    let after = loop {
-        let after = read_metrics(port);
-        if after["kafka_utils_throttler_cleaner_io_total -"] > 0.0
+    let mut after = BTreeMap::new();
+    broker.wait_until("the metrics show a compaction", || {
+        after = read_metrics(port);
+        after["kafka_utils_throttler_cleaner_io_total -"] > 0.0
             && after["kafka_log_logcleaner_max_clean_time_secs -"] > 0.0
-        {
-            break after;
-        }
-        assert!(started.elapsed() < LIMIT, "{after:?}");
-    };
+    });
     assert!(after[since] >= 0.0, "{after:?}");
     let recopied = after["kafka_log_logcleaner_cleaner_recopy_percent -"];
     assert!((0.0..50.0).contains(&recopied), "{after:?}");
@@ -102,5 +98,5 @@ fn invalid_metrics_requests_are_rejected_and_do_not_block_others() {
         .collect();
     assert!(request(b"GET /metrics HTTP/1.1\r\n\r\n").starts_with("HTTP/1.1 200 "));
     assert!(broker.is_alive());
-    assert!(broker.output().contains("something else than a GET"));
+    broker.wait_for_log("something else than a GET");
 }

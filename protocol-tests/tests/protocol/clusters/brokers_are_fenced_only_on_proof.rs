@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use kafka_protocol::messages::MetadataRequest;
 use protocol_tests::BrokerKind::Barnabas;
-use protocol_tests::bench::measure::sleep;
 use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
 use protocol_tests::link::Link;
 use protocol_tests::process::run;
 use protocol_tests::replicas::PATIENT;
+use protocol_tests::wait::pause;
 use protocol_tests::wire::{api_versions, create_topics, frame};
 use protocol_tests::{Broker, BrokerKind};
 
@@ -37,28 +37,24 @@ fn proxies_that_restart_fence_no_broker() {
     let links = [cluster.link(2, 1), cluster.link(3, 1), &front];
     for (topic, fault) in [("a", Link::cut as fn(&Link)), ("b", Link::reject)] {
         links.into_iter().for_each(fault);
-        sleep(Duration::from_secs(1));
+        pause(Duration::from_secs(1));
         links.into_iter().for_each(Link::restore);
         cluster.create_topic(topic, 1, 1, &[]);
     }
     // A proxy whose process ends closes its connections in order, and then refuses new ones.
     links.into_iter().for_each(Link::close);
-    sleep(Duration::from_secs(1));
+    pause(Duration::from_secs(1));
     assert_eq!(fencings(&cluster), 0);
 }
 
 #[test]
 fn a_running_broker_does_not_close_a_watching_connection_silently() {
     const PROCESS_CHECK: i32 = 1000;
-    let options = [("connections.max.idle.ms", "700")];
+    let options = [("connections.max.idle.ms", "5000")];
     let cluster = Cluster::start(&[BOTH], &options);
     let check = api_versions().with_unknown_tagged_field(PROCESS_CHECK, vec![0].into());
     let invalid_frame = [0xff; 4];
-    for (request, then, is_silent) in [
-        (&api_versions(), &[][..], true),
-        (&check, &[], false),
-        (&check, &invalid_frame, false),
-    ] {
+    let is_closed_silently = |request, then: &[u8]| {
         let mut stream = TcpStream::connect(cluster.node(1).bootstrap()).unwrap();
         stream.set_read_timeout(Some(LIMIT)).unwrap();
         stream.write_all(&frame(3, 1, request)).unwrap();
@@ -67,8 +63,14 @@ fn a_running_broker_does_not_close_a_watching_connection_silently() {
         let mut response = vec![0; u32::from_be_bytes(size).try_into().unwrap()];
         stream.read_exact(&mut response).unwrap();
         stream.write_all(then).unwrap();
-        assert_eq!(stream.read(&mut [0]).unwrap() == 0, is_silent);
-    }
+        stream.read(&mut [0]).unwrap() == 0
+    };
+    let plain = api_versions();
+    thread::scope(|scope| {
+        scope.spawn(|| assert!(is_closed_silently(&plain, &[])));
+        scope.spawn(|| assert!(!is_closed_silently(&check, &[])));
+        assert!(!is_closed_silently(&check, &invalid_frame));
+    });
 }
 
 #[test]
@@ -96,7 +98,7 @@ fn a_late_heartbeat_fences_no_broker() {
     cluster.start_all();
     // The next heartbeat is sent within 2 s, and repeated on a new connection after another 2 s.
     cluster.link(2, 1).stall(Duration::from_secs(3));
-    sleep(Duration::from_secs(6));
+    pause(Duration::from_secs(6));
     assert_eq!(fencings(&cluster), 0);
 }
 
@@ -105,7 +107,7 @@ fn the_broker_of_a_frozen_controller_keeps_its_session() {
     let mut cluster = Cluster::start(&[BOTH; 3], PATIENT);
     cluster.freeze(cluster.active_controller());
     cluster.active_controller();
-    sleep(Duration::from_millis(2500));
+    pause(Duration::from_millis(2500));
     assert_eq!(fencings(&cluster), 0);
 }
 
@@ -113,6 +115,7 @@ fn the_broker_of_a_frozen_controller_keeps_its_session() {
 fn a_killed_controller_is_fenced_with_tls_and_proxies_before_the_controllers() {
     let mut cluster = Cluster::prepare(&[BOTH; 3], PATIENT);
     cluster.use_tls_between_nodes();
+    cluster.log_requests();
     cluster.use_links();
     cluster.start_all();
     let mut replicas = cluster.ids();
@@ -120,6 +123,7 @@ fn a_killed_controller_is_fenced_with_tls_and_proxies_before_the_controllers() {
     replicas.sort_by_key(|id| *id != active);
     cluster.create_topic_on("t", &[&replicas], &[]);
     cluster.write("t", &["a"]);
+    cluster.wait_until_watched(active);
     cluster.kill(active);
     assert_ne!(cluster.leader("t", 0), active);
 }

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use kafka_protocol::records::RecordBatchDecoder;
 use protocol_tests::BrokerKind::{self, ApacheKafka, Barnabas};
-use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::cluster::{Cluster, Roles, STEADY_QUORUM};
 use protocol_tests::log_dirs::{paths_in, with_suffix};
 use protocol_tests::replicas::UNCLEAN;
 use protocol_tests::skip_unless_barnabas;
@@ -56,7 +56,7 @@ fn a_broker_names_the_metadata_version_that_it_lacks() {
 /// A broker of Apache Kafka exits when it reads a batch with several.
 #[test]
 fn concurrent_changes_share_the_timestamp_of_their_metadata_batch() {
-    let cluster = Cluster::start_combined(3, &[]);
+    let cluster = Cluster::start_combined(3, &[STEADY_QUORUM]);
     let node = cluster.node(cluster.active_controller());
     std::thread::scope(|scope| {
         for client in 0..8 {
@@ -86,7 +86,7 @@ fn outlast_lost_controllers(controllers: BrokerKind, broker: BrokerKind) {
     let mut nodes = vec![(controllers, Roles::Controller); 3];
     nodes.extend([(Barnabas, Roles::Broker), (broker, Roles::Broker)]);
     let snapshots = [("metadata.log.max.record.bytes.between.snapshots", "1000")];
-    let mut cluster = Cluster::prepare(&nodes, &snapshots);
+    let mut cluster = Cluster::prepare(&nodes, &[snapshots[0], STEADY_QUORUM]);
     cluster.use_tls_between_nodes();
     cluster.start_nodes(&[1, 2, 3, 4]);
     cluster.create_topic_on("early", &[&[4][..]; 50], &[]);
@@ -127,7 +127,7 @@ fn replicate_both_ways(controller: BrokerKind) {
         (controller, Roles::Controller),
     ];
     let options = [
-        ("broker.session.timeout.ms", "3000"),
+        ("broker.session.timeout.ms", "6000"),
         ("broker.heartbeat.interval.ms", "500"),
         ("replica.fetch.backoff.ms", "100"),
         ("replica.fetch.wait.max.ms", "100"),

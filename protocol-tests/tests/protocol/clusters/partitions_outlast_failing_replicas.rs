@@ -161,7 +161,7 @@ fn a_follower_with_a_slow_disk_leaves_the_isr_and_returns() {
     // Apache Kafka has its metrics in JMX.
     skip_unless_barnabas!();
     let mut cluster =
-        Cluster::prepare_three_brokers(&[PATIENT[0], ("replica.lag.time.max.ms", "1500")]);
+        Cluster::prepare_three_brokers(&[PATIENT[0], ("replica.lag.time.max.ms", "5000")]);
     let port = enable_metrics(&mut cluster, 1);
     cluster.start_all();
     cluster.create_topic_on(
@@ -187,7 +187,9 @@ fn a_follower_with_a_slow_disk_leaves_the_isr_and_returns() {
     }
     syncs.release();
     assert_eq!(cluster.equal_replicas("t").values(), ["a", "b"]);
-    assert_eq!(metric(port, "underreplicatedpartitions"), 0);
+    cluster.wait_until("the ISR is whole", || {
+        metric(port, "underreplicatedpartitions") == 0
+    });
     cluster.wait_until("an expansion", || metric(port, "isrexpands_total") > 0);
 }
 

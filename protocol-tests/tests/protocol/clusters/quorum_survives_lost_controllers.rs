@@ -2,20 +2,18 @@
 //! not join.
 
 use std::fs;
-use std::time::Duration;
 
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::{DescribeQuorumRequest, describe_quorum_response};
+use protocol_tests::BrokerKind;
 use protocol_tests::BrokerKind::Barnabas;
 use protocol_tests::broker::free_port;
-use protocol_tests::cluster::{Cluster, Discovery, Roles};
+use protocol_tests::cluster::{Cluster, Discovery, Roles, STEADY_QUORUM};
 use protocol_tests::stock::{calls, run_steps};
 use protocol_tests::tools::{kcat, kcat_with_input, run_tool};
 use protocol_tests::topics::set_option;
 use protocol_tests::wire::{Connection, create_topics, topic_name};
-use protocol_tests::{Broker, BrokerKind};
 
-const LIMIT: Duration = Duration::from_secs(60);
 const CONTROLLER: (BrokerKind, Roles) = (Barnabas, Roles::Controller);
 const BROKER: (BrokerKind, Roles) = (Barnabas, Roles::Broker);
 const BOTH: (BrokerKind, Roles) = (Barnabas, Roles::Both);
@@ -23,6 +21,7 @@ const BOTH: (BrokerKind, Roles) = (Barnabas, Roles::Both);
 const FREQUENT_SNAPSHOTS: &[(&str, &str)] = &[
     ("metadata.log.max.record.bytes.between.snapshots", "1000"),
     ("metadata.max.retention.bytes", "1"),
+    STEADY_QUORUM,
 ];
 
 #[test]
@@ -72,6 +71,8 @@ fn clients_go_on_without_a_majority_of_controllers() {
     let options = [
         ("offsets.topic.replication.factor", "2"),
         ("offsets.topic.num.partitions", "1"),
+        ("group.initial.rebalance.delay.ms", "0"),
+        STEADY_QUORUM,
     ];
     let mut cluster = Cluster::prepare(
         &[CONTROLLER, CONTROLLER, CONTROLLER, BROKER, BROKER],
@@ -91,7 +92,7 @@ fn clients_go_on_without_a_majority_of_controllers() {
     let followers: Vec<i32> = (1..=3).filter(|id| *id != leader).collect();
     followers.iter().for_each(|id| cluster.kill(*id));
     write_and_read(&cluster, b"at once\n");
-    wait_for_log(cluster.node(leader), "resigns");
+    cluster.node(leader).wait_for_log("resigns");
     write_and_read(&cluster, b"without a leader\n");
     write_and_read(&cluster, b"still\n");
     cluster.restart(followers[0]);
@@ -107,7 +108,7 @@ fn nodes_that_missed_deleted_records_get_a_snapshot() {
     cluster.create_topic_on("u", &[&[1, 2]], &[]);
     change_metadata(&cluster);
     cluster.start_all();
-    wait_for_log(cluster.node(4), "loading a metadata snapshot");
+    cluster.node(4).wait_for_log("loading a metadata snapshot");
     cluster.wait_until_in_sync("u");
     // Both nodes restart from their own snapshots, and the quorum then needs node 3.
     change_metadata(&cluster);
@@ -117,18 +118,15 @@ fn nodes_that_missed_deleted_records_get_a_snapshot() {
     cluster.wait_until_in_sync("t");
     cluster.stop(1);
     cluster.create_topic_on("v", &[&[3, 4]], &[]);
-    let files = fs::read_dir(cluster.node(4).log_dir().join("__cluster_metadata-0"))
-        .unwrap()
-        .count();
-    assert!(
-        files < 25,
-        "old snapshots and segments remain: {files} files"
-    );
+    let metadata = cluster.node(4).log_dir().join("__cluster_metadata-0");
+    cluster.wait_until("old snapshots and segments are deleted", || {
+        fs::read_dir(&metadata).unwrap().count() < 25
+    });
 }
 
 #[test]
 fn a_node_with_an_empty_disk_copies_metadata_and_records() {
-    let mut cluster = Cluster::start(&[BOTH; 3], &[]);
+    let mut cluster = Cluster::start(&[BOTH; 3], &[STEADY_QUORUM]);
     cluster.create_topic("t", 1, 3, &[]);
     kcat_with_input(
         cluster.node(1),
@@ -140,7 +138,7 @@ fn a_node_with_an_empty_disk_copies_metadata_and_records() {
         fs::remove_dir_all(cluster.node(id).log_dir()).unwrap();
         cluster.restart(id);
         let warning = "the metadata log is empty, but the cluster is not new";
-        wait_for_log(cluster.node(id), warning);
+        cluster.node(id).wait_for_log(warning);
         wait_until_voters_agree(&cluster);
         cluster.wait_until_in_sync("t");
     }
@@ -193,11 +191,13 @@ fn an_upgrade_of_kraft_version_needs_all_voters_and_records_their_directories() 
 /// This covers the report B207.
 #[test]
 fn four_voters_elect_a_leader_after_half_of_them_were_frozen() {
-    let mut cluster = Cluster::start(&[BOTH; 4], &[]);
+    let mut cluster = Cluster::start(&[BOTH; 4], &[STEADY_QUORUM]);
     let leader = cluster.active_controller();
     let half = [leader, leader % 4 + 1];
     half.iter().for_each(|id| cluster.freeze(*id));
-    wait_for_log(cluster.any_broker(), "the quorum has no leader");
+    cluster
+        .any_broker()
+        .wait_for_log("the quorum has no leader");
     half.iter().for_each(|id| cluster.resume(*id));
     wait_until_voters_agree(&cluster);
     cluster.create_topic("t", 1, 4, &[]);
@@ -205,7 +205,7 @@ fn four_voters_elect_a_leader_after_half_of_them_were_frozen() {
 
 #[test]
 fn nodes_use_tls_among_each_other() {
-    let mut cluster = Cluster::prepare(&[BOTH, BOTH, BOTH, BROKER], &[]);
+    let mut cluster = Cluster::prepare(&[BOTH, BOTH, BOTH, BROKER], &[STEADY_QUORUM]);
     cluster.use_tls_between_nodes();
     cluster.start_all();
     let lost = cluster.active_controller();
@@ -227,10 +227,18 @@ fn a_killed_broker_is_replaced_and_returns_long_before_its_session_ends() {
     let options = [
         ("broker.session.timeout.ms", "600000"),
         ("leader.imbalance.check.interval.seconds", "1"),
+        STEADY_QUORUM,
     ];
-    let mut cluster = Cluster::start(&[BOTH; 3], &options);
+    let mut cluster = Cluster::prepare(&[BOTH; 3], &options);
+    cluster.log_requests();
+    cluster.start_all();
     cluster.create_topic_on("t", &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]], &[]);
     for id in 1..=3 {
+        // The log of a new process has no requests of controllers that have ended since.
+        cluster.stop(id);
+        cluster.restart(id);
+        cluster.wait_until_in_sync("t");
+        cluster.wait_until_watched(id);
         cluster.kill(id);
         cluster.wait_for_partitions("t", |all| all.iter().all(|it| !it.isr.contains(&id)));
         cluster.restart(id);
@@ -248,7 +256,7 @@ fn a_killed_broker_is_replaced_and_returns_long_before_its_session_ends() {
 
 #[test]
 fn nodes_that_must_not_join_are_given_the_cause() {
-    let mut cluster = Cluster::prepare(&[BOTH, BOTH, BOTH, BROKER], &[]);
+    let mut cluster = Cluster::prepare(&[BOTH, BOTH, BOTH, BROKER], &[STEADY_QUORUM]);
     cluster.start_nodes(&[1, 2, 3]);
     cluster.stop(3);
     let mut check = |id, options: &[(&str, &str)], cause: &str| {
@@ -294,15 +302,11 @@ fn nodes_that_must_not_join_are_given_the_cause() {
     cluster.start_nodes(&[1, 2]);
     cluster.node_mut(3).set_option("node.id", "2");
     cluster.launch(&[3]);
-    wait_for_log(cluster.node(3), "another broker with node.id=2 is running");
+    cluster
+        .node(3)
+        .wait_for_log("another broker with node.id=2 is running");
     cluster.kill(3);
     cluster.create_topic_on("t", &[&[2]], &[]);
-}
-
-#[track_caller]
-fn wait_for_log(node: &Broker, text: &str) {
-    node.process()
-        .wait_for_line(0, |line| line.contains(text), LIMIT);
 }
 
 /// Writes enough metadata records for several snapshots.

@@ -129,7 +129,7 @@ fn after_a_crash_of_all_nodes_a_leader_without_its_records_returns_last() {
     skip_unless_barnabas!();
     for has_lost_disk in [false, true] {
         // The followers return within the session of the leader.
-        let mut cluster = Cluster::start_combined(3, &[("broker.session.timeout.ms", "4000")]);
+        let mut cluster = Cluster::start_combined(3, QUICK_FAILOVER);
         cluster.create_topic_on("t", &[&[1, 2, 3]], TWO_IN_SYNC);
         cluster.write("t", &["kept"]);
         cluster.wait_until("the commit is in the checkpoint", || {

@@ -272,7 +272,7 @@ fn b209_a_returning_broker_does_not_use_the_log_of_a_deleted_topic() {
 #[test]
 fn b212_a_fenced_broker_returns_as_the_preferred_leader() {
     let mut cluster = Cluster::start_three_brokers(&[
-        ("broker.session.timeout.ms", "3000"),
+        ("broker.session.timeout.ms", "6000"),
         ("broker.heartbeat.interval.ms", "300"),
         ("leader.imbalance.check.interval.seconds", "1"),
     ]);

@@ -4,12 +4,13 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use protocol_tests::broker::free_port;
 use protocol_tests::certificates;
 use protocol_tests::containers::{Container, docker, image_under_test};
 use protocol_tests::process::run;
+use protocol_tests::wait::poll;
 use tempfile::TempDir;
 
 const LIMIT: Duration = Duration::from_secs(90);
@@ -216,12 +217,9 @@ impl Project {
     fn check(&self, port: u16) {
         for container in &self.containers {
             container.wait_until_started();
-            let end = Instant::now() + LIMIT;
-            while let health = container.exec(&["/etc/kafka/docker/health"])
-                && !health.status.success()
-            {
-                assert!(Instant::now() < end, "{}", health.all_text());
-            }
+            let health = || container.exec(&["/etc/kafka/docker/health"]);
+            let passed = poll(LIMIT, || Some(health()).filter(|it| it.status.success()));
+            passed.unwrap_or_else(health).expect_success();
         }
         let kcat = |arguments: &[&str]| {
             let mut command = Command::new("kcat");

@@ -165,7 +165,7 @@ fn a_client_that_is_sent_to_itself_leaves_a_hint() {
     };
     let node = Node::start(image, &[ADVERTISED, LISTENERS]);
     let ip = node.container.inspect("{{.NetworkSettings.IPAddress}}");
-    let list = format!("timeout 5 kafka-topics --bootstrap-server {ip}:9092 --list");
+    let list = format!("timeout 10 kafka-topics --bootstrap-server {ip}:9092 --list");
     docker(&["run", "--rm", image, "sh", "-c", &list]);
     let log = node.container.log();
     let is_hint = |line: &str| line.contains("which is its own machine or container");

@@ -60,7 +60,7 @@ fn expect_containers(count: usize, program: impl Fn() -> Command) {
         // Modules that find /.dockerenv would connect to the default gateway instead.
         .env("TESTCONTAINERS_HOST_OVERRIDE", "localhost")
         .env("TESTCONTAINERS_CONNECTION_MODE", "docker_host");
-    let output = run("the tests", &mut command, b"", Duration::from_secs(100))
+    let output = run("the tests", &mut command, b"", Duration::from_secs(240))
         .expect_success()
         .text();
     print!("{output}");

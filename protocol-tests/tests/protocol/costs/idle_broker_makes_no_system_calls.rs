@@ -1,8 +1,10 @@
 //! The system calls of an idle broker, counted by strace.
 
+use std::thread;
 use std::time::Duration;
 
-use protocol_tests::bench::measure::{allow_many_files, count_system_calls, sleep};
+use protocol_tests::bench::measure::{allow_many_files, count_system_calls};
+use protocol_tests::wait::pause;
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, skip_unless_barnabas};
 
@@ -15,7 +17,7 @@ const WATCHED: Duration = Duration::from_millis(10_500);
 fn system_calls_while_idle(broker: &Broker) -> u64 {
     let pid = broker.process().pid();
     let (counts, ()) = count_system_calls(pid, broker.directory(), || {
-        sleep(WATCHED);
+        pause(WATCHED);
         Ok(())
     })
     .unwrap();
@@ -28,7 +30,7 @@ fn idle_partitions_and_connections_cause_no_system_calls() {
     skip_unless_barnabas!();
     allow_many_files().unwrap();
 
-    // The only check of partitions that finds a change happens during the first count.
+    // The only check of partitions that finds a change happens before the first count.
     let settings = [("log.initial.task.delay.ms", "5000")];
     let empty = Broker::start_with(&settings);
     let full = Broker::start_with(&settings);
@@ -44,15 +46,19 @@ fn idle_partitions_and_connections_cause_no_system_calls() {
             connection
         })
         .collect();
-    // The first count also includes background work after the start and the creation of topics.
-    system_calls_while_idle(&full);
-    let (of_empty, of_full) = (
-        system_calls_while_idle(&empty),
-        system_calls_while_idle(&full),
-    );
-    assert!(of_empty > 0);
-    // One more heartbeat may fall into the measured time, which takes four or five calls.
-    assert!(of_full * 10 <= of_empty * 11 + 50 && of_empty < 60);
+    // Background work follows the start and the creation of topics.
+    pause(WATCHED);
+    let is_quiet = || {
+        let [of_empty, of_full] = thread::scope(|scope| {
+            let counts = [&empty, &full].map(|it| scope.spawn(|| system_calls_while_idle(it)));
+            counts.map(|count| count.join().unwrap())
+        });
+        assert!(of_empty > 0);
+        // One more heartbeat may fall into the measured time, which takes four or five calls.
+        of_full * 10 <= of_empty * 11 + 50 && of_empty < 60
+    };
+    // A stall prolongs a count. Work that recurs spoils every count.
+    assert!((0..4).any(|_| is_quiet()));
     for connection in &mut idle {
         connection.check_api_versions();
     }

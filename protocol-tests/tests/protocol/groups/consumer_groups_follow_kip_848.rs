@@ -19,6 +19,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use protocol_tests::log_dirs::prepare_with_kafka_data;
 use protocol_tests::topics::{GROUP, alter_option};
+use protocol_tests::wait::wait_until;
 use protocol_tests::wire::{Connection, group_id, str_bytes, topic_name};
 use protocol_tests::{Broker, is_barnabas_under_test, skip_unless_barnabas};
 use uuid::Uuid;
@@ -78,7 +79,7 @@ fn set_up_group(broker: &Broker, group: &str, partitions: i32) -> (Connection, U
 }
 
 fn find_coordinator(connection: &mut Connection, group: &str) {
-    loop {
+    wait_until("the coordinator is loaded", || {
         let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![str_bytes(group)]);
         let found = connection.call(4, &find).coordinators.remove(0).error_code;
         let mut is_there = || {
@@ -87,10 +88,8 @@ fn find_coordinator(connection: &mut Connection, group: &str) {
             let code = connection.call(1, &probe).error_code;
             code == GROUP_ID_NOT_FOUND || code == UNKNOWN_MEMBER_ID
         };
-        if found == 0 && is_there() {
-            return;
-        }
-    }
+        found == 0 && is_there()
+    });
 }
 
 fn describe_group(connection: &mut Connection, group: &str) -> DescribedGroup {
@@ -332,13 +331,10 @@ fn group_options_override_session_and_heartbeat_intervals_within_limits() {
     }
     connection.call(1, &join("g", "ann", "t"));
     // The coordinator applies options a moment after they are set.
-    let mut actual = 0;
-    for _ in 0..1000 {
-        let response = connection.call(1, &heartbeat("g", "ann", 1));
-        actual = response.heartbeat_interval_ms;
-        if actual == 6000 {
-            break;
-        }
-    }
-    assert_eq!(actual, 6000, "B141");
+    broker.wait_until("B141: the interval changes", || {
+        connection
+            .call(1, &heartbeat("g", "ann", 1))
+            .heartbeat_interval_ms
+            == 6000
+    });
 }

@@ -9,7 +9,8 @@ use protocol_tests::group_scale::{self, GroupSize, STEPS};
 const SIZE: GroupSize = GroupSize {
     members: 30,
     partitions: 300,
-    session_timeout: Duration::from_secs(6),
+    // Classic members of franz-go send a heartbeat every three seconds.
+    session_timeout: Duration::from_secs(10),
 };
 
 fn run_group(protocol: &str) {

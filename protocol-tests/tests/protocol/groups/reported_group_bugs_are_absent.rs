@@ -7,7 +7,8 @@ use kafka_protocol::messages::*;
 use protocol_tests::log_dirs::{names_in, utf8};
 use protocol_tests::tools::run_stock_tool;
 use protocol_tests::topics::set_option;
-use protocol_tests::wire::{Connection, frame, group_id, str_bytes, topic_name};
+use protocol_tests::wait::wait_until;
+use protocol_tests::wire::{Connection, FOR_EVER_MS, frame, group_id, str_bytes, topic_name};
 use protocol_tests::{Broker, BrokerKind};
 
 const OFFSETS_TOPIC: &[(&str, &str)] = &[
@@ -329,7 +330,7 @@ fn join(group: &str, member: &str, session_timeout_ms: i32) -> JoinGroupRequest 
         .with_group_id(group_id(group))
         .with_member_id(str_bytes(member))
         .with_session_timeout_ms(session_timeout_ms)
-        .with_rebalance_timeout_ms(6_000)
+        .with_rebalance_timeout_ms(FOR_EVER_MS)
         .with_protocol_type(str_bytes("consumer"))
         .with_protocols(vec![protocol])
 }
@@ -349,24 +350,32 @@ fn invalid_join_requests_get_the_error_codes_of_kafka() {
     assert_eq!(unknown.error_code, 25);
 }
 
+#[track_caller]
+fn wait_for_two_members(client: &mut Connection) {
+    let describe = DescribeGroupsRequest::default().with_groups(vec![group_id("g")]);
+    wait_until("the second member has joined", || {
+        client.call(5, &describe).groups[0].members.len() == 2
+    });
+}
+
 #[test]
 fn a_member_that_disconnects_while_joining_is_removed_after_its_session_timeout() {
     let broker = Broker::start_with(OFFSETS_TOPIC);
     let mut client = connect_to_coordinator(&broker);
     // KAFKA-7610: a second member closes its connection while its JoinGroup request waits.
-    let id = client.call(5, &join("g", "", 6_000)).member_id;
-    let alone = client.call(5, &join("g", &id, 6_000));
+    let id = client.call(5, &join("g", "", 60_000)).member_id;
+    let alone = client.call(5, &join("g", &id, 60_000));
     assert_eq!((alone.error_code, alone.generation_id), (0, 1));
     let mut other = Connection::open(&broker);
     let parked = other.call(5, &join("g", "", 6_000)).member_id;
     let waiting = frame(5, 7, &join("g", &parked, 6_000));
     other.send(&waiting).unwrap();
+    wait_for_two_members(&mut client);
     assert!(other.is_silent(Duration::from_millis(200)));
     drop(other);
     // Both members are in the next generation; the disconnected one is removed later.
-    let second = client.call(5, &join("g", &id, 6_000));
+    let second = client.call(5, &join("g", &id, 60_000));
     assert_eq!((second.error_code, second.members.len()), (0, 2));
-    client.set_response_timeout(Duration::from_secs(20));
     let sync = SyncGroupRequest::default()
         .with_group_id(group_id("g"))
         .with_generation_id(2)
@@ -376,10 +385,10 @@ fn a_member_that_disconnects_while_joining_is_removed_after_its_session_timeout(
         .with_group_id(group_id("g"))
         .with_generation_id(2)
         .with_member_id(id.clone());
-    while client.call(3, &heartbeat).error_code == 0 {
-        assert!(client.is_silent(Duration::from_millis(100)));
-    }
-    let third = client.call(5, &join("g", &id, 6_000));
+    wait_until("the next rebalance begins", || {
+        client.call(3, &heartbeat).error_code != 0
+    });
+    let third = client.call(5, &join("g", &id, 60_000));
     assert_eq!((third.error_code, third.generation_id), (0, 3));
     assert_eq!(third.members.len(), 1);
 }
@@ -392,9 +401,9 @@ fn a_stopping_broker_ends_waiting_join_requests() {
     assert_eq!(client.call(5, &join("g", &id, 30_000)).error_code, 0);
     let mut other = Connection::open(&broker);
     let second = other.call(5, &join("g", "", 30_000)).member_id;
-    other.set_response_timeout(Duration::from_secs(20));
     let parked = frame(5, 7, &join("g", &second, 30_000));
     other.send(&parked).unwrap();
+    wait_for_two_members(&mut client);
     assert!(other.is_silent(Duration::from_millis(200)));
     broker.stop();
     // The client looks for another coordinator in both cases.

@@ -13,7 +13,7 @@ use kafka_protocol::messages::{
 use protocol_tests::slow_disk::HeldSyncs;
 use protocol_tests::topics::set_option;
 use protocol_tests::wire::{
-    Connection, create_topics, frame, group_id, produce, str_bytes, topic_name,
+    Connection, FOR_EVER_MS, create_topics, frame, group_id, produce, str_bytes, topic_name,
 };
 use protocol_tests::{Broker, skip_unless_barnabas};
 
@@ -42,6 +42,9 @@ fn sixteen_waiting_commits_do_not_delay_a_fetch_or_a_produce() {
     skip_unless_barnabas!();
     let broker = Broker::start_with(&[
         ("queued.max.requests", "2"),
+        // No timeout ends the wait of the commits.
+        ("offsets.commit.timeout.ms", "600000"),
+        ("broker.session.timeout.ms", "600000"),
         ("offsets.topic.num.partitions", "1"),
     ]);
     let mut client = Connection::open(&broker);
@@ -60,7 +63,7 @@ fn sixteen_waiting_commits_do_not_delay_a_fetch_or_a_produce() {
     let held = HeldSyncs::start(&broker, &files);
     let mut creating: Vec<_> = (0..8).map(|_| Connection::open(&broker)).collect();
     for (n, client) in (0..).zip(&mut creating) {
-        let request = create_topics(&format!("new-{n}"), 1).with_timeout_ms(60_000);
+        let request = create_topics(&format!("new-{n}"), 1).with_timeout_ms(FOR_EVER_MS);
         client.send(&frame(7, n, &request)).unwrap();
     }
     let mut committing: Vec<_> = (0..8).map(|_| Connection::open(&broker)).collect();
@@ -76,7 +79,11 @@ fn sixteen_waiting_commits_do_not_delay_a_fetch_or_a_produce() {
     // The response to a Produce request is sent while the next request of its connection waits.
     let burst = [
         frame(9, 1, &produce("story", -1, &[b"one"])),
-        frame(7, 2, &create_topics("behind", 1).with_timeout_ms(60_000)),
+        frame(
+            7,
+            2,
+            &create_topics("behind", 1).with_timeout_ms(FOR_EVER_MS),
+        ),
     ];
     client.send(&burst.concat()).unwrap();
     let (id, produced) = client.receive_response::<ProduceResponse>(9);

@@ -15,7 +15,7 @@ use protocol_tests::wire::{Connection, fetch, frame, metadata};
 use protocol_tests::{Broker, skip_unless_barnabas};
 use tempfile::TempDir;
 
-const LIMIT: Duration = Duration::from_secs(30);
+const LIMIT: Duration = Duration::from_secs(60);
 
 /// The setting of a listener whose port the operating system chooses.
 const ANY_PORT: &str = "listeners=PLAINTEXT://127.0.0.1:0";
@@ -500,7 +500,7 @@ impl Drop for StartedBroker {
     fn drop(&mut self) {
         self.process.signal(Signal::SIGKILL);
         if std::thread::panicking() {
-            let output = self.process.output();
+            let output = self.process.last_output();
             eprintln!("--- last output of the broker ---\n{output}\n---");
         }
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use kafka_protocol::messages::FindCoordinatorRequest;
 use nix::sys::signal::Signal;
 use protocol_tests::broker::{binary, free_port, without_kafka_variables};
-use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::process::{Output, run};
 use protocol_tests::topics::{BROKER, SET, alter_options, create_request};
@@ -34,12 +34,6 @@ fn failed_start(mut broker: Broker) -> String {
     output
 }
 
-#[track_caller]
-fn wait_for_log(broker: &Broker, text: &str) -> String {
-    let is_wanted = |line: &str| line.contains(text);
-    broker.process().wait_for_line(0, is_wanted, LIMIT)
-}
-
 #[test]
 fn no_log_filter_hides_why_a_start_fails() {
     skip_unless_barnabas!();
@@ -62,7 +56,7 @@ fn an_unknown_log_level_is_named_and_the_default_applies() {
         let mut broker = Broker::prepare(&[]);
         broker.set_env("BARNABAS_LOG", filter);
         broker.restart();
-        wait_for_log(&broker, &format!("WARN BARNABAS_LOG: ignoring {ignored};"));
+        broker.wait_for_log(&format!("WARN BARNABAS_LOG: ignoring {ignored};"));
     }
 }
 
@@ -89,7 +83,7 @@ fn brokers_that_advertise_the_same_address_name_each_other() {
     cluster.start_all();
     for (id, other) in [(1, 2), (2, 1)] {
         let warning = format!("WARN broker {other} also advertises {address}");
-        wait_for_log(cluster.node(id), &warning);
+        cluster.node(id).wait_for_log(&warning);
     }
 }
 
@@ -253,13 +247,7 @@ fn the_image_accepts_stores_that_options_name_directly() {
 #[test]
 fn built_in_tools_turn_to_other_brokers_while_one_is_lost() {
     skip_unless_barnabas!();
-    let options = [
-        ("broker.session.timeout.ms", "6000"),
-        ("broker.heartbeat.interval.ms", "500"),
-        ("offsets.topic.num.partitions", "3"),
-        ("group.initial.rebalance.delay.ms", "0"),
-    ];
-    let mut cluster = Cluster::start_combined(3, &options);
+    let mut cluster = Cluster::start_combined(3, QUICK_FAILOVER);
     let lost = find_coordinator(&mut Connection::open(cluster.any_broker()), GROUP, "g");
     let (next, last) = (lost % 3 + 1, (lost + 1) % 3 + 1);
     for topic in ["read", "written"] {
@@ -269,7 +257,7 @@ fn built_in_tools_turn_to_other_brokers_while_one_is_lost() {
     cluster.wait_until_in_sync("__consumer_offsets");
 
     let file = cluster.node(next).directory().join("client.properties");
-    let timeouts = "request.timeout.ms=2000\ndefault.api.timeout.ms=90000\n";
+    let timeouts = "request.timeout.ms=5000\ndefault.api.timeout.ms=90000\n";
     fs::write(&file, timeouts).unwrap();
     let server = cluster.node(next).bootstrap();
     let tool = |line: &str| {

@@ -3,7 +3,7 @@
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use kafka_protocol::messages::{BrokerId, FetchRequest, FetchResponse};
 use protocol_tests::topics::delete_topic;
-use protocol_tests::wire::{Connection, frame, topic_name};
+use protocol_tests::wire::{Connection, FOR_EVER_MS, frame, topic_name};
 use protocol_tests::{Broker, BrokerKind};
 use uuid::Uuid;
 
@@ -285,9 +285,7 @@ fn unknown_partitions_are_listed_last_and_do_not_end_a_waiting_fetch() {
 
     // There is nothing to wait for.
     let only_unknown = fetch_request(0, -1, vec![by_id(stranger, vec![partition(0, 0)])]);
-    let start = std::time::Instant::now();
-    client.call(IDS, &only_unknown.with_max_wait_ms(20_000));
-    assert!(start.elapsed().as_secs() < 10);
+    client.call(IDS, &only_unknown.with_max_wait_ms(FOR_EVER_MS));
 }
 
 #[test]
@@ -324,12 +322,11 @@ fn a_waiting_fetch_ends_with_an_error_when_its_topic_is_deleted() {
     let (broker, mut client, id) = broker_with_topic();
     let mut other = Connection::open(&broker);
     let one = vec![by_id(id, vec![partition(0, 0)])];
-    let waiting = fetch_request(0, -1, one).with_max_wait_ms(15_000);
+    let waiting = fetch_request(0, -1, one).with_max_wait_ms(FOR_EVER_MS);
     client.send(&frame(IDS, 1, &waiting)).unwrap();
-    assert!(client.is_silent(std::time::Duration::from_millis(300)));
+    // No event shows that a fetch waits, so this time outlasts a stall of the broker.
+    assert!(client.is_silent(std::time::Duration::from_secs(3)));
     delete_topic(&mut other, "story");
-    let start = std::time::Instant::now();
     let (_, response) = client.receive_response(IDS);
-    assert!(start.elapsed().as_secs() < 10);
     assert_eq!(results(&response), [(0, UNKNOWN_TOPIC_OR_PARTITION, -1, 0)]);
 }

@@ -1,6 +1,6 @@
 //! When a Fetch waits and which replicas may fetch, as in Kafka's DelayedFetch and Partition.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use kafka_protocol::messages::offset_for_leader_epoch_request::{
@@ -8,14 +8,11 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{
 };
 use kafka_protocol::messages::{BrokerId, FetchRequest, OffsetForLeaderEpochRequest};
 use protocol_tests::Broker;
-use protocol_tests::wire::{Connection, frame, list_offsets, topic_name};
+use protocol_tests::wire::{Connection, FOR_EVER_MS, list_offsets, topic_name};
 
 const NONE: i16 = 0;
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 const UNKNOWN_LEADER_EPOCH: i16 = 75;
-
-/// A wait time that exceeds the time limit of the tests.
-const FOR_EVER: i32 = 60_000;
 
 /// A Fetch for partition 0 of these topics from offset 0.
 fn fetch_request(
@@ -36,7 +33,7 @@ fn fetch_request(
     });
     FetchRequest::default()
         .with_replica_id(BrokerId(-1))
-        .with_max_wait_ms(FOR_EVER)
+        .with_max_wait_ms(FOR_EVER_MS)
         .with_min_bytes(min_bytes)
         .with_max_bytes(max_bytes)
         .with_session_epoch(-1)
@@ -70,8 +67,9 @@ fn available_bytes_beyond_the_response_limit_count_towards_min_bytes() {
     // At most `partition_max_bytes` of each partition count towards `min_bytes`.
     let mut little = fetch_request(&["half", "backlog"], 100_000, 200_000, 10_000);
     little.max_wait_ms = 300;
-    client.send(&frame(12, 99, &little)).unwrap();
-    assert!(client.is_silent(Duration::from_millis(150)));
+    let sent = Instant::now();
+    client.call(12, &little);
+    assert!(sent.elapsed() >= Duration::from_millis(300));
 }
 
 #[test]

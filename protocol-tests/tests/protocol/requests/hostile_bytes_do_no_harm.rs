@@ -20,7 +20,7 @@ use protocol_tests::wire::{
 };
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 
-const LIMIT: Duration = Duration::from_secs(10);
+const LIMIT: Duration = Duration::from_secs(60);
 
 #[test]
 fn invalid_requests_close_the_connection_and_are_logged_once() {
@@ -132,7 +132,7 @@ fn small_requests_with_huge_array_lengths_allocate_little_memory() {
             assert!(
                 broker.is_alive(),
                 "API {key} v{version}\n{}",
-                broker.output()
+                broker.last_output()
             );
         }
     }
@@ -173,7 +173,7 @@ fn send_truncated_requests<R: Request>(broker: &Broker, version: i16, request: &
         connection.send(&request).unwrap();
         connection.expect_closed(&format!("{length} bytes of {what}"));
     }
-    assert!(broker.is_alive(), "{what}\n{}", broker.output());
+    assert!(broker.is_alive(), "{what}\n{}", broker.last_output());
 
     // Send the same bytes in a frame that stays incomplete.
     for length in [1, 3, 4, 5, whole.len() / 2, whole.len() - 1] {

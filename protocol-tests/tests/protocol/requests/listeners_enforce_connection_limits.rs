@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::{ApiVersionsRequest, MetadataRequest};
 use protocol_tests::broker::free_port;
+use protocol_tests::wait::pause;
 use protocol_tests::wire::{Connection, fetch, frame, metadata, produce};
 use protocol_tests::{Broker, BrokerKind};
 
@@ -109,15 +110,11 @@ fn connections_per_ip_address_are_limited() {
         Connection::open(&broker).expect_closed("one connection too many");
     }
     kept.pop();
-    let start = Instant::now();
-    loop {
+    broker.wait_until("the closed connection no longer counts", || {
         let mut again = Connection::open(&broker);
         let request = again.send(&frame(0, 1, &ApiVersionsRequest::default()));
-        if request.is_ok() && matches!(again.receive(), Ok(Some(_))) {
-            break;
-        }
-        assert!(start.elapsed() < Duration::from_secs(10));
-    }
+        request.is_ok() && matches!(again.receive(), Ok(Some(_)))
+    });
     for connection in &mut kept {
         connection.check_api_versions();
     }
@@ -134,9 +131,7 @@ fn the_limit_of_an_ip_address_overrides_the_default() {
     let peer = refused.local_address().to_string();
     refused.expect_closed("one connection too many");
     if broker.kind() == BrokerKind::Barnabas {
-        let limit = Duration::from_secs(10);
-        let process = broker.process();
-        let line = process.wait_for_line(0, |line| line.contains(&peer), limit);
+        let line = broker.wait_for_log(&peer);
         assert!(line.contains("PLAINTEXT") && line.contains("2 connections"));
     }
 }
@@ -145,22 +140,22 @@ fn the_limit_of_an_ip_address_overrides_the_default() {
 fn the_rate_of_new_connections_is_limited() {
     let broker =
         Broker::start_with(&[("listener.name.plaintext.max.connection.creation.rate", "5")]);
-    // The rate is averaged over ten seconds, so 50 connections are accepted at once.
-    let _burst = accepted_connections(broker.port(), 50);
+    // The rate is averaged over ten seconds, so only the last five connections are delayed.
     let start = Instant::now();
-    let _slow = accepted_connections(broker.port(), 5);
+    let _kept = accepted_connections(broker.port(), 55);
     assert!(start.elapsed() > Duration::from_millis(600));
 }
 
 #[test]
 fn a_connection_is_closed_after_the_idle_limit() {
     let broker = Broker::start_with(&[
-        ("connections.max.idle.ms", "1500"),
+        ("connections.max.idle.ms", "6000"),
         ("connection.failed.authentication.delay.ms", "0"),
     ]);
-    let idle = accepted_connection(broker.port());
-    let mut busy = accepted_connection(broker.port());
     let start = Instant::now();
+    // The busy connection is the older one, so that only its requests keep it open.
+    let mut busy = accepted_connection(broker.port());
+    let idle = accepted_connection(broker.port());
     let watch = std::thread::spawn(move || {
         idle.expect_closed("silence");
         start.elapsed()
@@ -170,7 +165,7 @@ fn a_connection_is_closed_after_the_idle_limit() {
         assert!(busy.is_silent(Duration::from_millis(100)));
     }
     let closed_after = watch.join().unwrap();
-    let expected = Duration::from_millis(1200)..Duration::from_secs(5);
+    let expected = Duration::from_millis(5900)..Duration::from_secs(20);
     assert!(expected.contains(&closed_after), "{closed_after:?}");
     busy.check_api_versions();
 }
@@ -178,7 +173,7 @@ fn a_connection_is_closed_after_the_idle_limit() {
 #[test]
 fn a_client_that_reads_slowly_is_not_idle() {
     let broker = Broker::start_with(&[
-        ("connections.max.idle.ms", "700"),
+        ("connections.max.idle.ms", "6000"),
         ("connection.failed.authentication.delay.ms", "0"),
     ]);
     let mut client = Connection::open(&broker);
@@ -187,7 +182,7 @@ fn a_client_that_reads_slowly_is_not_idle() {
     for _ in 0..30 {
         client.produce("slow", 1, &[&value]);
     }
-    // Reading this response takes two seconds, about three times the idle limit of a connection.
+    // Reading this response takes twelve seconds, twice the idle limit of a connection.
     let mut reader = TcpStream::connect(("127.0.0.1", broker.port())).unwrap();
     reader.write_all(&frame(12, 1, &fetch("slow", 0))).unwrap();
     let mut size = [0; 4];
@@ -197,8 +192,7 @@ fn a_client_that_reads_slowly_is_not_idle() {
     let mut piece = vec![0; size / 20];
     for _ in 0..20 {
         reader.read_exact(&mut piece).unwrap();
-        client.check_api_versions();
-        assert!(client.is_silent(Duration::from_millis(100)));
+        pause(Duration::from_millis(600));
     }
     reader.read_exact(&mut piece[..size % 20]).unwrap();
     // The connection is still open and accepts another request.

@@ -39,7 +39,9 @@ fn recorded_client_requests_get_valid_responses() {
         }
         let what = format!("api {key} v{version}: {}", hex(&frame));
         let mut connection = Connection::open(&broker);
-        connection.set_response_timeout(Duration::from_secs(10));
+        if may_remain_unanswered(key) {
+            connection.set_response_timeout(Duration::from_secs(10));
+        }
         connection.send(&with_length_prefix(&frame)).unwrap();
         match connection.receive() {
             Ok(Some(answer)) => check_response_is_valid(key, version, answer, &what),
@@ -124,7 +126,7 @@ fn send_mutated_requests(
         let what = format!("api {key} v{version} with {}", hex(&body));
         let open = connection.get_or_insert_with(|| Connection::open(broker));
         open.set_response_timeout(match broker.kind() {
-            BrokerKind::Barnabas if !may_remain_unanswered(key) => Duration::from_secs(20),
+            BrokerKind::Barnabas if !may_remain_unanswered(key) => Duration::from_secs(60),
             BrokerKind::Barnabas | BrokerKind::ApacheKafka => Duration::from_millis(30),
         });
         let sent = open.send(&with_length_prefix(&frame_with_header(key, version, &body)));
@@ -148,7 +150,7 @@ fn send_mutated_requests(
             Err(_) => counts[1] += 1,
         }
         connection = None;
-        assert!(broker.is_alive(), "{what}\n{}", broker.output());
+        assert!(broker.is_alive(), "{what}\n{}", broker.last_output());
     }
     counts
 }

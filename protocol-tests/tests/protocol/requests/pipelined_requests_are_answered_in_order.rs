@@ -1,13 +1,14 @@
 //! Responses on a connection have the order of its requests, each request sees the effects of
 //! earlier ones, and a waiting request delays only those that must not overtake it.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kafka_protocol::messages::{
     CreateTopicsResponse, FetchResponse, ListOffsetsResponse, MetadataResponse, ProduceResponse,
 };
 use protocol_tests::wire::{
-    Connection, create_topics, encode_batch, fetch, frame, list_offsets, metadata, produce, record,
+    Connection, FOR_EVER_MS, create_topics, encode_batch, fetch, frame, list_offsets, metadata,
+    produce, record,
 };
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 
@@ -84,18 +85,16 @@ fn pipelined_metadata_requests_see_topics_created_before() {
 fn a_waiting_fetch_does_not_delay_a_later_produce() {
     skip_unless_barnabas!();
     let (_broker, mut client) = broker_with_topic();
-    let waiting = fetch("story", 0).with_max_wait_ms(15_000);
+    let waiting = fetch("story", 0).with_max_wait_ms(FOR_EVER_MS);
     let burst = [
         frame(12, 1, &waiting),
         frame(9, 2, &produce("story", 1, &[b"one"])),
     ];
-    let start = Instant::now();
     client.send(&burst.concat()).unwrap();
     let (id, fetched) = client.receive_response::<FetchResponse>(12);
     assert!(id == 1 && fetched_bytes(&fetched) > 0);
     let (id, produced) = client.receive_response::<ProduceResponse>(9);
     assert_eq!((id, base_offset(&produced)), (2, 0));
-    assert!(start.elapsed() < Duration::from_secs(10));
 }
 
 #[test]
@@ -136,7 +135,7 @@ fn a_client_that_reads_no_responses_does_not_block_a_stop() {
     }
     let burst = (0..20).flat_map(|n| frame(12, n, &fetch("story", 0)));
     client.send(&burst.collect::<Vec<_>>()).unwrap();
-    assert!(!client.is_silent(Duration::from_secs(10)));
+    assert!(!client.is_silent(Duration::from_secs(60)));
     broker.stop();
 }
 

@@ -1,7 +1,6 @@
 //! Bugs that users of other brokers reported, by their ids in the project's list; the README says
 //! where each id is tested. The expected behaviour is that of Apache Kafka 4.1.2.
 
-use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -15,15 +14,16 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::produce_request::PartitionProduceData;
 use kafka_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, DeleteTopicsRequest, DescribeClusterRequest,
-    DescribeConfigsRequest, DescribeTopicPartitionsRequest, FetchRequest, MetadataRequest,
-    ResponseHeader, TransactionalId,
+    DescribeConfigsRequest, DescribeTopicPartitionsRequest, FetchRequest, FetchResponse,
+    MetadataRequest, ResponseHeader, TransactionalId,
 };
 use kafka_protocol::protocol::{Decodable, StrBytes};
+use kafka_protocol::records::RecordBatchDecoder;
 use protocol_tests::tools::run_python_script;
 use protocol_tests::topics::{delete_records, delete_topic};
 use protocol_tests::wire::{
-    Connection, batch, create_topics, fetch, frame, list_offsets, metadata, produce, raw_frame,
-    str_bytes, topic_name,
+    Connection, FOR_EVER_MS, batch, create_topics, fetch, frame, list_offsets, metadata, produce,
+    raw_frame, str_bytes, topic_name,
 };
 use protocol_tests::{Broker, BrokerKind};
 use uuid::Uuid;
@@ -139,18 +139,18 @@ fn responses_are_sent_in_the_order_of_the_requests() {
     // tansu-io/tansu #672: a waiting Fetch is completed as soon as a record arrives.
     let mut reader = Connection::open(&broker);
     let mut writer = Connection::open(&broker);
-    thread::scope(|scope| {
-        let read = scope.spawn(move || {
-            let got = reader.fetch("there", 1);
-            (got, Instant::now())
-        });
-        thread::park_timeout(Duration::from_millis(200));
-        writer.produce("there", -1, &[b"awaited"]);
-        let written = Instant::now();
-        let (got, at) = read.join().unwrap();
-        assert_eq!(got, [(1, Bytes::from_static(b"awaited"))]);
-        assert!(at.saturating_duration_since(written) < Duration::from_millis(500));
-    });
+    let waiting = fetch("there", 1).with_max_wait_ms(FOR_EVER_MS);
+    reader.send(&frame(12, 1, &waiting)).unwrap();
+    assert!(reader.is_silent(Duration::from_millis(200)));
+    writer.produce("there", -1, &[b"awaited"]);
+    let (_, mut fetched) = reader.receive_response::<FetchResponse>(12);
+    let mut batches = fetched.responses[0].partitions[0].records.take().unwrap();
+    let records = RecordBatchDecoder::decode(&mut batches).unwrap().records;
+    let got: Vec<_> = records
+        .into_iter()
+        .map(|it| (it.offset, it.value))
+        .collect();
+    assert_eq!(got, [(1, Some(Bytes::from_static(b"awaited")))]);
 }
 
 #[test]
@@ -704,12 +704,12 @@ fn config_descriptions_match_kafka() {
 #[test]
 fn an_idle_connection_is_closed_cleanly() {
     // Regression test for confluentinc/librdkafka #437.
-    let broker = Broker::start_with(&[("connections.max.idle.ms", "1500")]);
+    let broker = Broker::start_with(&[("connections.max.idle.ms", "5000")]);
+    let start = Instant::now();
     let mut connection = Connection::open(&broker);
     connection.check_api_versions();
-    let start = Instant::now();
     connection.expect_closed("the idle limit");
     let waited = start.elapsed();
-    let expected = Duration::from_millis(1400)..Duration::from_secs(8);
+    let expected = Duration::from_millis(4900)..Duration::from_secs(25);
     assert!(expected.contains(&waited), "{waited:?}");
 }

@@ -155,5 +155,6 @@ fn partitions_beyond_the_limit_of_open_files_work_and_lock_no_client_out() {
     broker.restart();
     let mut client = Connection::open(&broker);
     assert!((0..PARTITIONS).all(|partition| client.end_offset("many", partition) == 1));
+    broker.kill();
     assert!(!broker.output().contains("Too many open files"));
 }

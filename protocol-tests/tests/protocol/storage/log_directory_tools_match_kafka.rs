@@ -148,7 +148,7 @@ fn log_directory_tools_print_the_same_as_with_kafka() {
         is_being_moved_to(&directory.join("data"), "tb-0.")
     });
     // After this time the first records are copied, but not the next ones.
-    std::thread::park_timeout(Duration::from_millis(1500));
+    protocol_tests::wait::pause(Duration::from_millis(1500));
     both.run_and_compare(&[
         &line(DESCRIBE, "tb"),
         &line(REASSIGN, "--list"),

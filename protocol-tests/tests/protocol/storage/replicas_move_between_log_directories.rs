@@ -14,6 +14,7 @@ use protocol_tests::log_dirs::{
 };
 use protocol_tests::tools::run_stock_tool;
 use protocol_tests::topics::{self, BROKER, alter_option, delete_records, delete_topic};
+use protocol_tests::wait::wait_until;
 use protocol_tests::wire::{Connection, produce};
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 
@@ -75,15 +76,6 @@ fn location(client: &mut Connection, topic: &str) -> (Option<String>, bool) {
         }
     }
     (place, moves)
-}
-
-#[track_caller]
-fn wait_until(description: &str, mut condition: impl FnMut() -> bool) {
-    let end = Instant::now() + LIMIT;
-    while !condition() {
-        assert!(Instant::now() < end, "not within a minute: {description}");
-        std::thread::park_timeout(Duration::from_millis(5));
-    }
 }
 
 #[track_caller]
@@ -418,8 +410,16 @@ fn partitions_of_a_log_directory_that_is_unusable_at_the_start_are_offline() {
         assert_eq!(client.try_produce(topic, b"kept"), 0);
     }
     let other = other_dir(&broker);
-    // The broker reports the directories of its replicas to the controller in the background.
-    assert!(client.is_silent(Duration::from_millis(300)));
+    // The broker reports the directories of its replicas to the controller in the background. The
+    // id of the topic is then in the records of the topic, of its partition, and of that change.
+    let (id, _) = client.topic_id_and_partition_count("tb");
+    let log = broker
+        .log_dir()
+        .join("__cluster_metadata-0/00000000000000000000.log");
+    wait_until("the metadata has the directory of the replica", || {
+        let log = fs::read(&log).unwrap();
+        log.windows(16).filter(|it| it == id.as_bytes()).count() >= 3
+    });
     broker.stop();
     let aside = broker.directory().join("aside");
     fs::rename(&other, &aside).unwrap();
@@ -588,7 +588,7 @@ fn a_damaged_log_affects_only_its_partition() {
     for topic in ["ta", "tc"] {
         assert_eq!(client.try_produce(topic, b"more"), KAFKA_STORAGE_ERROR);
     }
-    assert!(broker.output().contains("a log is damaged"));
+    broker.wait_for_log("a log is damaged");
     delete_topic(&mut client, "tc");
     wait_until("the topic is deleted", || {
         is_deleted(&broker.log_dir(), "tc-0")
@@ -609,7 +609,7 @@ fn a_failure_of_the_metadata_log_directory_stops_the_broker() {
             break;
         }
     }
-    wait_until("the broker has stopped", || !broker.is_alive());
+    broker.process().wait_for_exit(LIMIT);
     fs::create_dir_all(broker.log_dir()).unwrap();
     if broker.kind() == BrokerKind::Barnabas {
         let output = broker.output();
@@ -617,7 +617,6 @@ fn a_failure_of_the_metadata_log_directory_stops_the_broker() {
         // A missing file system must not be mistaken for a new cluster.
         let directory = broker.directory();
         fs::rename(directory.join("aside"), directory.join("aside2")).unwrap();
-        broker.process().wait_for_exit(LIMIT);
     }
 }
 

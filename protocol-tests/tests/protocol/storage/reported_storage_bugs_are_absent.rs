@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::thread;
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
@@ -17,12 +16,12 @@ use kafka_protocol::messages::{
 use kafka_protocol::records::{Record, RecordBatchDecoder};
 use protocol_tests::log_dirs::{compacted_up_to, paths_in, with_suffix};
 use protocol_tests::topics::{create_topic, delete_records, set_option};
+use protocol_tests::wait::wait_until;
 use protocol_tests::wire::{
     self, Connection, fetch, group_id, list_offsets, now_ms, str_bytes, topic_name,
 };
 use protocol_tests::{Broker, BrokerKind};
 
-const LIMIT: Duration = Duration::from_secs(60);
 const OUT_OF_RANGE: i16 = 1;
 
 /// Settings that compact and delete as early as possible.
@@ -214,14 +213,11 @@ fn commit_offsets(client: &mut Connection, offset: i64, partitions: i32, metadat
 
 /// Repeats a request while the group coordinator is loading or not available yet.
 fn retry_until_coordinator_is_loaded(mut send_request: impl FnMut() -> i16) {
-    let end = Instant::now() + LIMIT;
-    loop {
-        match send_request() {
-            0 => return,
-            14..=16 if Instant::now() < end => {}
-            code => panic!("error code {code}"),
-        }
-    }
+    wait_until("the coordinator is loaded", || match send_request() {
+        0 => true,
+        14..=16 => false,
+        code => panic!("error code {code}"),
+    });
 }
 
 fn committed_offsets(client: &mut Connection) -> Vec<(i32, i64, usize)> {

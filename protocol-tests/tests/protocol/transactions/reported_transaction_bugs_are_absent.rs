@@ -19,6 +19,7 @@ use protocol_tests::transactions::{
     GROUP, TRANSACTION, TransactionalProducer, describe_transaction, find_coordinator,
     id_in_partition, init_request, read_committed, stable_offset, wait_for_state,
 };
+use protocol_tests::wait::pause;
 use protocol_tests::wire::{self, Connection, encode_batch, fetch, list_offsets};
 use protocol_tests::{Broker, BrokerKind};
 
@@ -169,7 +170,7 @@ fn a_fetch_lists_aborted_transactions_up_to_the_last_stable_offset() {
     let start = Instant::now();
     let row = std::thread::scope(|scope| {
         scope.spawn(|| {
-            std::thread::park_timeout(Duration::from_millis(150));
+            pause(Duration::from_millis(150));
             assert_eq!(writer.produce("left", -1, &[b"behind"]), 12);
         });
         fetch_from(&mut connection, 11, COMMITTED, 700)
@@ -283,11 +284,7 @@ fn the_next_coordinator_completes_a_prepared_transaction() {
     const CONCURRENT_TRANSACTIONS: i16 = 51;
     let nodes =
         [Roles::Both, Roles::Broker, Roles::Broker].map(|roles| (BrokerKind::from_env(), roles));
-    let settings = [
-        ("transaction.state.log.num.partitions", "3"),
-        // The test depends on the first leaders, which must not be fenced on a busy machine.
-        ("broker.session.timeout.ms", "6000"),
-    ];
+    let settings = [("transaction.state.log.num.partitions", "3")];
     let mut cluster = Cluster::start(&nodes, &[QUICK_FAILOVER, &settings].concat());
     cluster.create_topic_on("__transaction_state", &[&[1, 2], &[2, 1], &[3, 1]], &[]);
     cluster.create_topic_on("t", &[&[1], &[3]], &[]);

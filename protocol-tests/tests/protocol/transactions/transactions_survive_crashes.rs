@@ -119,10 +119,6 @@ fn check_crashes(writer: BrokerKind, recoverer: BrokerKind) -> Broker {
 
 fn start_as(broker: &mut Broker, kind: BrokerKind) -> Connection {
     broker.switch_to(kind);
-    if kind == ApacheKafka {
-        // A shorter session could expire while it creates this many logs.
-        broker.set_option("broker.session.timeout.ms", "6000");
-    }
     broker.restart();
     Connection::open(broker)
 }
