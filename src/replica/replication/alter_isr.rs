@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tracing::{debug, info, warn};
 
-use super::fetch_state::Backoff;
+use super::fetch_state::{BACKOFF, has_become_lasting};
 use crate::client::ControllerChannel;
 use crate::os::clock;
 use crate::protocol::alter_partition::{self, IsrDecision, IsrProposal};
@@ -48,7 +48,7 @@ impl ReplicaManager {
         broker_epoch: i64,
         controller: ControllerChannel,
     ) {
-        let mut backoff = Backoff::default();
+        let mut backoff = BACKOFF;
         loop {
             let proposals = self.next_proposals().await;
             let request = alter_partition::request(self.node, broker_epoch, &proposals);
@@ -56,7 +56,7 @@ impl ReplicaManager {
             let mut decisions = match response.as_ref().map(alter_partition::decisions) {
                 Ok(Ok(decisions)) => decisions,
                 Ok(Err(code)) => {
-                    if backoff.has_become_lasting() {
+                    if has_become_lasting(&backoff) {
                         warn!(%code, "the controller refuses changes of in-sync replicas, retrying");
                     }
                     BTreeMap::new()
@@ -76,7 +76,7 @@ impl ReplicaManager {
                 }
             }
             match is_accepted {
-                true => backoff = Backoff::default(),
+                true => backoff = BACKOFF,
                 false => clock::sleep(backoff.next_delay(RETRY_DELAY_MAX)).await,
             }
         }

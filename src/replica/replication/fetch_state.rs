@@ -14,6 +14,7 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use crate::base::Backoff;
 use crate::log::leader_epochs::EpochEnd;
 use crate::protocol::follower_fetch::FollowerPosition;
 
@@ -27,7 +28,7 @@ pub(super) enum FetchState {
 
 impl FetchState {
     pub(super) fn new() -> Self {
-        Self::Probing(Backoff::default())
+        Self::Probing(BACKOFF)
     }
 
     /// Returns whether the partition is part of the next request, and reduces the time for which
@@ -57,36 +58,25 @@ impl FetchState {
     pub(super) fn fail(&mut self, delay_max: Duration, now: Instant) -> bool {
         let mut backoff = match *self {
             Self::Probing(backoff) | Self::Delayed { backoff, .. } => backoff,
-            Self::Fetching => Backoff::default(),
+            Self::Fetching => BACKOFF,
         };
         let until = now + backoff.next_delay(delay_max);
         *self = Self::Delayed { until, backoff };
-        backoff.has_become_lasting()
+        has_become_lasting(&backoff)
     }
 }
 
 /// Delays that grow slowly from a millisecond. Most failures end within milliseconds, when both
 /// nodes have the same metadata, and producers wait meanwhile.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Backoff {
-    delay: Duration,
-    failures: u32,
-}
+pub(super) const BACKOFF: Backoff =
+    Backoff::growing(Duration::from_millis(1), 125, Duration::from_millis(1));
 
 /// The number of failures whose delays add up to more than a second.
 const LASTING_FAILURES: u32 = 20;
 
-impl Backoff {
-    pub(super) fn next_delay(&mut self, delay_max: Duration) -> Duration {
-        self.failures = self.failures.saturating_add(1);
-        self.delay = (self.delay * 5 / 4 + Duration::from_millis(1)).min(delay_max);
-        self.delay
-    }
-
-    /// True once in a series of failures, when a change of leader no longer explains them.
-    pub(super) fn has_become_lasting(&self) -> bool {
-        self.failures == LASTING_FAILURES
-    }
+/// True once in a series of failures, when a change of leader no longer explains them.
+pub(super) fn has_become_lasting(backoff: &Backoff) -> bool {
+    backoff.failures() == LASTING_FAILURES
 }
 
 /// How a follower removes records from its log.

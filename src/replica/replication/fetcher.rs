@@ -17,9 +17,9 @@ use tokio::sync::watch;
 use tracing::{debug, warn};
 
 use super::config::FetcherConfig;
-use super::fetch_state::{Backoff, FetchState, Truncation};
+use super::fetch_state::{BACKOFF, FetchState, Truncation, has_become_lasting};
 use super::follower_append::run_blocking;
-use crate::base::{LeaderEpoch, NodeId};
+use crate::base::{Backoff, LeaderEpoch, NodeId};
 use crate::client::{Connection, NodeConnector};
 use crate::metadata::version::MetadataVersion;
 use crate::os::clock;
@@ -110,7 +110,7 @@ impl Fetcher {
             partitions: BTreeMap::new(),
             connection: None,
             session: FollowerSession::default(),
-            backoff: Backoff::default(),
+            backoff: BACKOFF,
             refused_since: None,
         }
     }
@@ -164,7 +164,7 @@ impl Fetcher {
             }
             // The session may count a high watermark as sent that was ignored for its old epoch.
             self.session.reset();
-            self.backoff = Backoff::default();
+            self.backoff = BACKOFF;
             let Some(position) = partition.follower_position(epoch) else {
                 continue;
             };
@@ -210,7 +210,7 @@ impl Fetcher {
         let response = self.call(&request, version, wait_ms > 0).await?;
         match self.session.read_response(response) {
             Ok(results) => {
-                self.backoff = Backoff::default();
+                self.backoff = BACKOFF;
                 Some(results)
             }
             Err(code) => {
@@ -259,7 +259,7 @@ impl Fetcher {
             self.id.leader,
             self.backoff.next_delay(self.config.backoff_max),
         );
-        match self.backoff.has_become_lasting() {
+        match has_become_lasting(&self.backoff) {
             true => warn!(%leader, %cause, "cannot fetch from a leader, retrying"),
             false => debug!(%leader, %cause, "a request to a leader failed"),
         }
