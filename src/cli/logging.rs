@@ -13,6 +13,7 @@ use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
+use super::logger_aliases::with_aliases;
 use crate::os::log_levels;
 
 /// The default levels of openraft, which would log every election and append, and each failed
@@ -71,6 +72,7 @@ fn complete_filter(given: &str) -> (String, Vec<&str>) {
         }
         entries.insert(0, if names_only_modules { "error" } else { "info" });
     }
+    let entries: Vec<_> = entries.into_iter().flat_map(with_aliases).collect();
     (entries.join(","), ignored)
 }
 
@@ -106,5 +108,21 @@ where
         write!(out, "] {} ", meta.level())?;
         context.format_fields(out.by_ref(), event)?;
         writeln!(out, " ({})", meta.target())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_former_path_of_a_module_sets_its_level() {
+        let given = "warn,barnabas::replica::fetcher=debug,barnabas::replica::log_cleaner";
+        let targets: Targets = complete_filter(given).0.parse().unwrap();
+        let logs = |module, level| targets.would_enable(&format!("barnabas::{module}"), &level);
+        assert!(logs("replica::replication::fetcher", Level::DEBUG));
+        assert!(!logs("replica::replication::fetcher", Level::TRACE));
+        assert!(logs("replica::background::log_cleaner", Level::TRACE));
+        assert!(!logs("replica::replication::truncation", Level::INFO));
     }
 }

@@ -1,6 +1,7 @@
 //! The command line: commands and their options.
 
 mod health;
+mod logger_aliases;
 mod logging;
 mod quorum;
 mod settings;

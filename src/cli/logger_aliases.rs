@@ -1,0 +1,59 @@
+//! Other names for modules in `BARNABAS_LOG`. The logger of a message is the path of its module, so
+//! a file that logs gets a row here when it moves, and the filters of operators keep their effect.
+
+/// Each former path below `barnabas::`, with the present one.
+#[rustfmt::skip]
+const ALIASES: &[(&str, &str)] = &[
+    ("api::creation_failures", "api::state::creation_failures"),
+    ("api::metadata_log", "api::cluster::metadata_log"),
+    ("api::reachability", "api::state::reachability"),
+    ("api::registration", "api::cluster::registration"),
+    ("quorum::election", "quorum::raft::elections"),
+    ("quorum::log", "quorum::storage::log"),
+    ("quorum::peers", "quorum::rpc::peers"),
+    ("quorum::rejection", "quorum::rpc::rejection"),
+    ("quorum::voter_requests", "quorum::raft::voter_requests"),
+    ("replica::alter_isr", "replica::replication::alter_isr"),
+    ("replica::config", "replica::partition::config"),
+    ("replica::dir_moves", "replica::dirs::moves"),
+    ("replica::failed_dirs", "replica::dirs::failures"),
+    ("replica::fetcher", "replica::replication::fetcher"),
+    ("replica::log_cleaner", "replica::background::log_cleaner"),
+    ("replica::lost_logs", "replica::dirs::lost_logs"),
+    ("replica::maintenance", "replica::background::maintenance"),
+    ("replica::recovery_progress", "replica::dirs::recovery_progress"),
+    ("replica::retention", "replica::background::retention"),
+    ("replica::startup", "replica::dirs::startup"),
+    ("replica::truncation", "replica::replication::truncation"),
+];
+
+/// Returns an entry of a filter, such as `barnabas::replica::fetcher=debug`, and the same entry for
+/// each module that now has the messages of its module.
+pub(super) fn with_aliases(entry: &str) -> impl Iterator<Item = String> {
+    let (module, level) = entry.split_at(entry.find('=').unwrap_or(entry.len()));
+    let path = module.strip_prefix("barnabas::");
+    let aliases = ALIASES
+        .iter()
+        .filter(move |(former, _)| Some(*former) == path);
+    let aliases = aliases.map(move |(_, present)| format!("barnabas::{present}{level}"));
+    std::iter::once(entry.to_owned()).chain(aliases)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    fn every_alias_leads_to_a_file() {
+        let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+        for (_, present) in ALIASES {
+            let path = src.join(present.replace("::", "/"));
+            assert!(
+                path.is_dir() || path.with_extension("rs").is_file(),
+                "{present}"
+            );
+        }
+    }
+}
