@@ -15,8 +15,8 @@ use crate::process::{RunningProgram, last_lines};
 use crate::tools::run_stock_tool;
 use crate::{certificates, java};
 
-/// The time limit for a start or a stop: a debug build may have to recover full logs.
-const LIMIT: Duration = Duration::from_secs(60);
+/// The time limit for a start or a stop: several Java virtual machines may start on a busy machine.
+const LIMIT: Duration = Duration::from_secs(150);
 
 /// The cluster id with which the tests format log directories.
 pub const CLUSTER_ID: &str = "JcR5cyqYRb6uV7VINHmQ1g";
