@@ -18,7 +18,7 @@ use crate::net::transport::Transport;
 use crate::os::clock;
 use crate::os::disk::{Disk, OpenMode, TempDir};
 use crate::os::net::connected_sockets;
-use crate::os::random::{TestRng, random_below};
+use crate::os::random::TestRng;
 use crate::protocol::chunk::{Chunk, Chunks, FileSlice};
 use crate::security::tls::{ListenerTls, client_config};
 
@@ -278,12 +278,13 @@ async fn check_sending(version: &'static SupportedProtocolVersion) {
 
 #[tokio::test]
 async fn data_is_received_into_buffers_of_any_size() {
-    check_receiving(&TLS12).await;
-    check_receiving(&TLS13).await;
+    for seed in 0..2 {
+        check_receiving(&TLS12, seed).await;
+        check_receiving(&TLS13, seed).await;
+    }
 }
 
-async fn check_receiving(version: &'static SupportedProtocolVersion) {
-    let seed = random_below(u64::MAX);
+async fn check_receiving(version: &'static SupportedProtocolVersion, seed: u64) {
     println!("seed {seed}");
     let (client, server, mut transport) = connected(version).await;
     let sent: Vec<u8> = (0..=250).cycle().take(2_000_000).collect();

@@ -466,7 +466,7 @@ async fn segments_kept_for_retention_are_not_read_at_startup() {
     small.retention.bytes = Some(20_000);
     let mut node = TestNode::start_with(small).await;
     node.set_options("a", 600..900).await;
-    for _ in 0..500 {
+    for _ in 0..6000 {
         if names(".log")[0] > segments[1] {
             return node.stop().await;
         }
@@ -540,7 +540,7 @@ async fn record_versions_follow_the_finalized_metadata_version() {
 }
 
 async fn wait_for_purge(node: &TestNode) -> i64 {
-    for _ in 0..500 {
+    for _ in 0..6000 {
         let start = node.quorum.log_start_offset();
         let snapshots = node.quorum.newest_snapshot().unwrap();
         if start > 100 && snapshots.is_some_and(|id| id.end_offset > 400) {

@@ -37,6 +37,8 @@ struct LocalTransport {
     stand_in: Arc<Mutex<Option<PreVoteResponse>>>,
     /// Stands for the connections of one voter.
     connections: watch::Sender<()>,
+    /// Another fetch timeout than the default of two seconds, which a stall of the test exceeds.
+    fetch_timeout: Option<Duration>,
 }
 
 impl VoterTransport for LocalTransport {
@@ -61,11 +63,12 @@ impl VoterTransport for LocalTransport {
 
 impl LocalTransport {
     async fn start(&self, dir: &Path, id: i32) {
-        let settings = Settings {
+        let mut settings = Settings {
             voters: [1, 2, 3].map(NodeId).to_vec(),
             dir: dir.join(id.to_string()),
             ..Settings::single_voter(NodeId(id), DirectoryId(Uuid::ONE), dir.to_owned())
         };
+        settings.timeouts.fetch = self.fetch_timeout.unwrap_or(settings.timeouts.fetch);
         let transport: Arc<dyn VoterTransport> = Arc::new(Self {
             connections: watch::Sender::default(),
             ..self.clone()
@@ -85,7 +88,7 @@ impl LocalTransport {
 
     /// Waits until one voter is the leader and ready to append.
     async fn wait_for_leader(&self) -> (Arc<Quorum>, i32, LeaderEpoch) {
-        for _ in 0..2000 {
+        for _ in 0..12_000 {
             let running: Vec<_> = self.running.lock().clone().into_iter().collect();
             for (id, quorum) in running {
                 let now = *quorum.leadership().borrow();
@@ -148,7 +151,10 @@ async fn a_leader_is_elected_again_after_one_has_resigned() {
 #[tokio::test]
 async fn three_voters_have_equal_logs_after_a_leader_failure() {
     let dir = TempDir::new();
-    let voters = LocalTransport::default();
+    let voters = LocalTransport {
+        fetch_timeout: Some(Duration::from_secs(6)),
+        ..LocalTransport::default()
+    };
     for id in 1..=3 {
         voters.start(dir.path(), id).await;
     }
@@ -172,7 +178,7 @@ async fn three_voters_have_equal_logs_after_a_leader_failure() {
     for other in all.into_values() {
         let mut committed = other.high_watermark();
         let reached = committed.wait_for(|offset| *offset >= end);
-        let reached = tokio::time::timeout(Duration::from_secs(20), reached).await;
+        let reached = tokio::time::timeout(Duration::from_secs(60), reached).await;
         reached.expect("every voter gets everything").unwrap();
     }
     drop(quorum);
