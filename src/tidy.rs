@@ -147,8 +147,6 @@ const WITH_CIRCLES: &[&str] = &[
     "sim",
 
     "tools",
-
-    "quorum",
 ];
 
 /// Modules that only tests compile, and that follow the rules nevertheless.

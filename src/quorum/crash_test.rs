@@ -22,14 +22,14 @@ use crate::protocol::records::batch::{Batch, BatchHeader};
 
 use super::driver;
 use super::quorum_test::{decode_records, option_record};
-use super::raft::entry::{Entry, EntryContent, EntryId, log_id, static_members, term_of};
-use super::raft::state_machine;
+use super::raft::entry::{Entry, EntryContent, EntryId, log_id, term_of};
 use super::raft::store::{LogStore, election_from_vote};
 use super::raft::voter_requests::save_received_snapshot;
 use super::rpc::wire::{InstallSnapshotRequest, LogPosition};
 use super::settings::Settings;
 use super::shared::Shared;
 use super::storage::control;
+use super::storage::members::static_members;
 use super::storage::open::{self, OpenedLog};
 use super::storage::retention;
 use super::storage::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
@@ -300,7 +300,10 @@ impl CrashTest {
         };
         let image = image_from_records(&records_in(&self.now.log[..self.now.committed]));
         let header = self.snapshot_header();
-        state_machine::write_snapshot(&self.parts.shared, id, &header, &image).is_ok()
+        self.parts
+            .shared
+            .write_snapshot(id, &header, &image)
+            .is_ok()
     }
 
     fn snapshot_header(&self) -> SnapshotHeader {
@@ -321,8 +324,7 @@ impl CrashTest {
             return true;
         }
         let last = self.entry_id(covered - 1);
-        self.parts.store.purge(last).await.is_ok()
-            && retention::delete_expired(&self.parts.shared).is_ok()
+        self.parts.store.purge(last).await.is_ok() && self.parts.shared.delete_expired().is_ok()
     }
 
     /// Installs a snapshot from a leader that no longer has the batches that this node needs.

@@ -1,26 +1,19 @@
 //! What the leader returns to brokers that fetch the metadata log or a snapshot of it. Brokers get
 //! only committed records, so they never have to truncate what they fetched here.
 
-use std::collections::BTreeMap;
 use std::io;
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
 use super::fault::{Fault, IoContext};
 use super::storage::snapshot::{self, SnapshotId};
-use super::{QuorumView, ReplicaProgress};
+use super::view::QuorumView;
 use crate::base::{DirectoryId, NodeId};
-use crate::os::clock;
 use crate::os::disk::OpenMode;
 
 /// The most bytes in one response, unless a single batch is larger
 /// (KafkaRaftClient.MAX_FETCH_SIZE_BYTES).
 pub(crate) const FETCH_BYTES_MAX: i32 = 8 << 20;
-/// How long DescribeQuorum lists an observer after its last fetch (LeaderState).
-const OBSERVER_TIMEOUT: Duration = Duration::from_secs(300);
-/// The most observers that DescribeQuorum lists, since any client can claim to be one.
-const OBSERVERS_MAX: usize = 4096;
 
 /// What an observer needs next.
 #[derive(Debug, PartialEq, Eq)]
@@ -33,9 +26,6 @@ pub(crate) enum Fetched {
         end_offset: i64,
     },
 }
-
-/// The brokers that have fetched lately, with the time of their last fetch.
-pub(super) type Observers = BTreeMap<NodeId, (Instant, ReplicaProgress)>;
 
 impl QuorumView {
     /// Continues the log of an observer that ends at `offset` with a batch of `last_epoch`
@@ -84,35 +74,7 @@ impl QuorumView {
     pub(crate) fn record_observer(&self, id: NodeId, directory: DirectoryId, offset: i64) {
         let is_caught_up = offset >= *self.shared.high_watermark.borrow();
         let mut observers = self.shared.observers.lock();
-        let known = observers.get(&id).map(|(_, known)| known.last_caught_up_ms);
-        if known.is_none() {
-            remove_expired(&mut observers);
-            if id.0 < 0 || observers.len() >= OBSERVERS_MAX {
-                return;
-            }
-        }
-        let now_ms = clock::wall_ms();
-        let progress = ReplicaProgress {
-            id,
-            directory,
-            log_end_offset: offset,
-            last_fetch_ms: now_ms,
-            last_caught_up_ms: if is_caught_up {
-                now_ms
-            } else {
-                known.unwrap_or(-1)
-            },
-        };
-        observers.insert(id, (clock::now(), progress));
-    }
-
-    pub(super) fn observers(&self) -> Vec<ReplicaProgress> {
-        let mut observers = self.shared.observers.lock();
-        remove_expired(&mut observers);
-        observers
-            .values()
-            .map(|(_, progress)| progress.clone())
-            .collect()
+        observers.record_fetch(id, directory, offset, is_caught_up);
     }
 
     /// The first offset of the log. This may wait for the disk.
@@ -144,9 +106,4 @@ impl QuorumView {
         let bytes: Vec<u8> = batches.into_iter().flat_map(|(_, bytes)| bytes).collect();
         Ok(Some(bytes.into()))
     }
-}
-
-fn remove_expired(observers: &mut Observers) {
-    let now = clock::now();
-    observers.retain(|_, (fetched, _)| now < *fetched + OBSERVER_TIMEOUT);
 }

@@ -25,9 +25,11 @@ use crate::protocol::records::control::ControlRecord;
 use crate::protocol::records::record::Records;
 
 use super::raft::entry;
+use super::raft::journal::QuorumJournal;
+use super::shared::Leadership;
 use super::storage::control;
 use super::storage::open;
-use super::{Fault, Leadership, Quorum, QuorumJournal, Retention, Settings};
+use super::{Fault, Quorum, Retention, Settings};
 
 /// A running quorum with a single voter.
 struct TestNode {

@@ -9,9 +9,6 @@ use crate::client::{ClientError, Connection, HostAndPort, NodeConnector};
 use crate::metadata::record::Endpoint;
 use crate::protocol::records::control::VoterEndpoint;
 
-use super::storage::retention::Retention;
-use super::storage::state_files::QuorumStateFormat;
-
 /// The options of the metadata quorum.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
@@ -46,6 +43,15 @@ pub(crate) struct Settings {
     /// The limits for old snapshots and segments.
     pub(crate) retention: Retention,
     pub(crate) timeouts: Timeouts,
+}
+
+/// The retention limits of the metadata log; `None` means no limit.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Retention {
+    /// metadata.max.retention.bytes: the limit for the total size of segments and snapshots.
+    pub(crate) bytes: Option<u64>,
+    /// metadata.max.retention.ms: the limit for the age of a snapshot's newest record.
+    pub(crate) age_ms: Option<i64>,
 }
 
 /// The times in the options `controller.quorum.*`. A single voter needs none of them.
@@ -99,15 +105,6 @@ impl Settings {
     pub(super) fn is_snapshot_due(&self, bytes: u64, age: Duration) -> bool {
         let is_old = !self.snapshot_interval.is_zero() && age >= self.snapshot_interval;
         bytes >= self.bytes_between_snapshots || (bytes > 0 && is_old)
-    }
-
-    /// The file format of `quorum-state` for this kraft.version.
-    pub(super) fn quorum_state_format(&self, kraft_version: i16) -> QuorumStateFormat {
-        if kraft_version == 0 {
-            QuorumStateFormat::Static(self.voters.clone())
-        } else {
-            QuorumStateFormat::Dynamic(self.directory_id)
-        }
     }
 
     pub(super) fn client_id(&self) -> String {

@@ -5,22 +5,24 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicI16;
 
-use openraft::{AnyError, ErrorSubject, ErrorVerb, StorageIOError};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tracing::error;
 
 use crate::base::{LeaderEpoch, NodeId};
 use crate::client::{ControllerLocation, HostAndPort};
+use crate::metadata::image::MetadataImage;
+use crate::os::clock;
 use crate::os::disk::Disk;
 
 use super::fault::Fault;
-use super::fetches::Observers;
 use super::metadata_loader::ImagePublisher;
-use super::raft::entry::StorageError;
+use super::progress::Observers;
 use super::settings::Settings;
 use super::storage::flusher::Flusher;
 use super::storage::log::MetadataLog;
+use super::storage::retention;
+use super::storage::snapshot::{self, SnapshotHeader, SnapshotId};
 use super::storage::state_files::{LogStart, QuorumState};
 use super::storage::voter_history::VoterInfo;
 use super::storage::voter_state::VoterState;
@@ -75,16 +77,6 @@ pub(super) struct ElectedLeader {
 }
 
 impl Shared {
-    /// Reports a fault, if there is one, and turns it into an error that makes openraft stop.
-    #[expect(clippy::result_large_err, reason = "openraft defines this error type")]
-    pub(super) fn storage_result<T>(&self, result: Result<T, Fault>) -> Result<T, StorageError> {
-        result.map_err(|fault| {
-            let error = AnyError::new(&fault);
-            self.report_fault(fault);
-            StorageIOError::new(ErrorSubject::Store, ErrorVerb::Write, error).into()
-        })
-    }
-
     /// Logs and publishes the first fault of the quorum. The log must not be used after a fault.
     pub(super) fn report_fault(&self, fault: Fault) {
         self.fault.send_if_modified(|slot| {
@@ -123,6 +115,29 @@ impl Shared {
         self.high_watermark.send_replace(offset);
         let log = self.log.lock();
         self.voter_state.lock().record_commit(offset, &log)
+    }
+
+    /// Writes a snapshot and requests the deletion of files that are no longer needed.
+    pub(super) fn write_snapshot(
+        &self,
+        id: SnapshotId,
+        header: &SnapshotHeader,
+        image: &MetadataImage,
+    ) -> Result<(), Fault> {
+        let (disk, dir) = (self.disk, &self.dir);
+        if !disk.exists(&dir.join(id.file_name())) {
+            snapshot::write(disk, dir, id, header, &image.records(), clock::wall_ms())?;
+        }
+        self.cleaning_due.notify_one();
+        // Start a new segment after each snapshot, so that a restart never reads batches that an older
+        // snapshot already covers.
+        self.log.lock().roll_before_next_append();
+        Ok(())
+    }
+
+    /// Deletes the snapshots and segments that exceed the retention limits.
+    pub(super) fn delete_expired(&self) -> Result<(), Fault> {
+        retention::delete_expired(&self.log, self.settings.retention, self.disk, &self.dir)
     }
 
     /// The voters without this node.

@@ -20,6 +20,7 @@ use crate::protocol::records::checksum::crc32c;
 
 use super::quorum_test::option_record;
 use super::rpc::peers::{RequestError, ResponseFuture, VoterTransport, decode_response};
+use super::rpc::rejection::RejectedRequest;
 use super::rpc::wire::{
     self, AppendBatchesRequest, AppendBatchesResponse, FragmentRequest, FragmentResponse,
     GrantVoteRequest, GrantVoteResponse, LogPosition, PreVoteResponse, RequestHeader, VoteState,
@@ -52,8 +53,7 @@ impl VoterTransport for LocalTransport {
             };
             let peer = ([127, 0, 0, 1], 1).into();
             let response = receiver.handle_voter_request(message, peer, connection);
-            let refused =
-                |reason: super::RejectedRequest| RequestError::Refused(reason.to_string());
+            let refused = |reason: RejectedRequest| RequestError::Refused(reason.to_string());
             response.await.map_err(refused)
         })
     }

@@ -9,7 +9,6 @@ use crate::protocol::records::batch::Batch;
 use crate::quorum::fault::{Fault, IoContext};
 use crate::quorum::fetches::FETCH_BYTES_MAX;
 use crate::quorum::metadata_loader::MetadataLoader;
-use crate::quorum::raft::state_machine::write_snapshot;
 use crate::quorum::shared::Shared;
 use crate::quorum::storage::retention;
 use crate::quorum::storage::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
@@ -152,9 +151,9 @@ impl ObserverLog {
             voters: self.applied_voters(),
             metadata_version: image.features.metadata_version(),
         };
-        write_snapshot(&self.shared, position.id, &header, &image)?;
+        self.shared.write_snapshot(position.id, &header, &image)?;
         self.move_log_start()?;
-        retention::delete_expired(&self.shared)
+        self.shared.delete_expired()
     }
 
     fn applied_voters(&self) -> VoterInfo {

@@ -29,15 +29,16 @@ use tokio::sync::{Notify, watch};
 use tracing::{info, warn};
 
 use super::entry::{RaftTypes, epoch_of, log_id};
+use super::errors::consensus_fault;
 use crate::base::NodeId;
 use crate::os::tasks::Tasks;
 use crate::os::{clock, random};
-use crate::quorum::driver::consensus_fault;
-use crate::quorum::election::pre_vote::{LogEnd, LostPromises, PreVoteTally};
+use crate::quorum::election::pre_vote::PreVoteTally;
 use crate::quorum::fault::Fault;
 use crate::quorum::rpc::peers::{Peers, RequestError};
 use crate::quorum::rpc::wire::{PreVoteRequest, PreVoteResponse, VoterRequest};
 use crate::quorum::shared::Shared;
+use crate::quorum::storage::eligibility::{LogEnd, LostPromises};
 
 /// The time between the first pre-votes of two voters that lose their leader at the same moment.
 const TURN: Duration = Duration::from_millis(20);
@@ -50,7 +51,7 @@ const PASSIVE: &str = "the metadata log of this controller is empty or incomplet
     votes nor founds a cluster until the other controllers have responded";
 
 /// The election state of this voter.
-pub(crate) struct Elections {
+pub(super) struct Elections {
     raft: Raft<RaftTypes>,
     shared: Arc<Shared>,
     peers: Peers,
@@ -74,7 +75,7 @@ struct LeaderContact {
 }
 
 impl Elections {
-    pub(crate) fn new(
+    pub(super) fn new(
         raft: Raft<RaftTypes>,
         shared: Arc<Shared>,
         peers: Peers,
@@ -93,7 +94,7 @@ impl Elections {
     }
 
     /// Runs the timers until openraft fails.
-    pub(crate) async fn run(&self) -> Result<(), Fault> {
+    pub(super) async fn run(&self) -> Result<(), Fault> {
         tokio::select! {
             biased;
             result = self.play_roles() => result,

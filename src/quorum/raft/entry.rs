@@ -12,11 +12,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use openraft::entry::{FromAppData, RaftEntry, RaftPayload};
 use openraft::impls::OneshotResponder;
-use openraft::{CommittedLeaderId, LogId, Membership, RaftLogId, RaftTypeConfig};
+use openraft::{CommittedLeaderId, LogId, RaftLogId, RaftTypeConfig};
 
 use super::runtime::RaftRuntime;
-use crate::base::{NodeId, Uuid};
-use crate::protocol::records::control::VoterEndpoint;
+use crate::quorum::storage::members::{Member, Members};
 use crate::quorum::storage::snapshot::SnapshotId;
 
 /// The type parameters for openraft.
@@ -34,25 +33,8 @@ impl RaftTypeConfig for RaftTypes {
     type Responder = OneshotResponder<Self>;
 }
 
-pub(crate) type Members = Membership<i32, Member>;
 pub(crate) type EntryId = LogId<i32>;
 pub(crate) type StorageError = openraft::StorageError<i32>;
-
-/// The directory id and the listeners of a voter or learner (KIP-853).
-#[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub(crate) struct Member {
-    pub(crate) directory: Uuid,
-    pub(crate) endpoints: Vec<VoterEndpoint>,
-}
-
-impl Member {
-    pub(crate) fn new(directory: Uuid, endpoints: Vec<VoterEndpoint>) -> Self {
-        Self {
-            directory,
-            endpoints,
-        }
-    }
-}
 
 /// A batch that the leader of `epoch` proposes to append at `base_offset`.
 #[derive(Debug)]
@@ -182,10 +164,4 @@ pub(crate) fn term_of(epoch: i32) -> u64 {
 /// Converts a Raft term to a leader epoch.
 pub(crate) fn epoch_of(term: u64) -> i32 {
     i32::try_from(term).expect("a term starts as an epoch and grows by one per election")
-}
-
-/// The membership for the voters of controller.quorum.voters.
-pub(crate) fn static_members(voters: &[NodeId]) -> Members {
-    let ids = voters.iter().map(|id| id.0).collect();
-    Members::new(vec![ids], ())
 }

@@ -8,12 +8,18 @@
 //! - `journal`: proposes the appends of the controller
 //! - `voter_requests`: checks and executes the requests of other voters
 //! - `elections`: holds elections, sends heartbeats and resigns
+//! - `conversions`: between the messages of voters and openraft's types
+//! - `errors`: between faults and openraft's errors
+//! - `voter`: starts openraft and these parts, and publishes the leader
 
-pub(super) mod elections;
+mod conversions;
+mod elections;
 pub(super) mod entry;
+mod errors;
 pub(super) mod journal;
 mod runtime;
-pub(super) mod state_machine;
+mod state_machine;
 pub(super) mod store;
 mod transport;
+pub(super) mod voter;
 pub(super) mod voter_requests;

@@ -6,7 +6,8 @@ use std::time::Instant;
 use openraft::storage::RaftStateMachine;
 use openraft::{OptionalSend, RaftSnapshotBuilder, Snapshot, SnapshotMeta, StoredMembership};
 
-use super::entry::{Entry, EntryId, Member, RaftTypes, StorageError, log_id};
+use super::entry::{Entry, EntryId, RaftTypes, StorageError, log_id};
+use super::errors::storage_result;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::version::MetadataVersion;
 use crate::os::{clock, tasks};
@@ -16,6 +17,7 @@ use crate::quorum::fault::Fault;
 use crate::quorum::metadata_loader::MetadataLoader;
 use crate::quorum::shared::{ElectedLeader, Shared};
 use crate::quorum::storage::control;
+use crate::quorum::storage::members::Member;
 use crate::quorum::storage::retention;
 use crate::quorum::storage::snapshot::{self, SnapshotHeader, SnapshotId};
 
@@ -23,7 +25,7 @@ type RaftSnapshotMeta = SnapshotMeta<i32, Member>;
 type StoredMembers = StoredMembership<i32, Member>;
 
 #[derive(Debug)]
-pub(crate) struct StateMachine {
+pub(super) struct StateMachine {
     shared: Arc<Shared>,
     loader: MetadataLoader,
     applied: Option<EntryId>,
@@ -34,7 +36,7 @@ pub(crate) struct StateMachine {
 
 impl StateMachine {
     /// Starts with the newest snapshot if the loader has one, otherwise with an empty image.
-    pub(crate) fn new(shared: Arc<Shared>, loader: MetadataLoader) -> Self {
+    pub(super) fn new(shared: Arc<Shared>, loader: MetadataLoader) -> Self {
         let end = loader.position().id.end_offset;
         let before = shared.log.lock().index_and_epoch_before(end);
         shared.high_watermark.send_replace(end);
@@ -113,7 +115,7 @@ impl RaftStateMachine<RaftTypes> for StateMachine {
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
         let applied = self.apply_entries(&entries);
-        self.shared.storage_result(applied)?;
+        storage_result(&self.shared, applied)?;
         Ok(vec![(); entries.len()])
     }
 
@@ -144,14 +146,14 @@ impl RaftStateMachine<RaftTypes> for StateMachine {
         let Shared { disk, dir, .. } = &*self.shared;
         let content = snapshot::read(*disk, dir, *id);
         let loaded = content.and_then(|content| self.loader.load_snapshot(*id, &content));
-        self.shared.storage_result(loaded)?;
+        storage_result(&self.shared, loaded)?;
         self.applied = meta.last_log_id;
         let recorded = self.shared.record_commit(id.end_offset);
-        self.shared.storage_result(recorded)
+        storage_result(&self.shared, recorded)
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<RaftTypes>>, StorageError> {
-        self.shared.storage_result(newest_snapshot(&self.shared))
+        storage_result(&self.shared, newest_snapshot(&self.shared))
     }
 }
 
@@ -182,7 +184,7 @@ pub(super) fn raft_snapshot(
 
 /// Writes one snapshot while the state machine continues to apply entries.
 #[derive(Debug)]
-pub(crate) struct SnapshotWriter {
+pub(super) struct SnapshotWriter {
     shared: Arc<Shared>,
     image: Option<MetadataImage>,
     id: SnapshotId,
@@ -194,7 +196,7 @@ pub(crate) struct SnapshotWriter {
 impl RaftSnapshotBuilder<RaftTypes> for SnapshotWriter {
     async fn build_snapshot(&mut self) -> Result<Snapshot<RaftTypes>, StorageError> {
         let snapshot = self.build().await;
-        self.shared.storage_result(snapshot)
+        storage_result(&self.shared, snapshot)
     }
 }
 
@@ -209,7 +211,7 @@ impl SnapshotWriter {
         };
         let header = self.snapshot_header(image.features.metadata_version());
         let (shared, id) = (Arc::clone(&self.shared), self.id);
-        let write = move || write_snapshot(&shared, id, &header, &image);
+        let write = move || shared.write_snapshot(id, &header, &image);
         let written = tasks::spawn_blocking(write).await;
         written.unwrap_or(Err(Fault::Ended))?;
         Ok(raft_snapshot(id, self.applied, self.members.clone()))
@@ -224,22 +226,4 @@ impl SnapshotWriter {
             metadata_version,
         }
     }
-}
-
-/// Writes a snapshot and requests the deletion of files that are no longer needed.
-pub(crate) fn write_snapshot(
-    shared: &Shared,
-    id: SnapshotId,
-    header: &SnapshotHeader,
-    image: &MetadataImage,
-) -> Result<(), Fault> {
-    let (disk, dir) = (shared.disk, &shared.dir);
-    if !disk.exists(&dir.join(id.file_name())) {
-        snapshot::write(disk, dir, id, header, &image.records(), clock::wall_ms())?;
-    }
-    shared.cleaning_due.notify_one();
-    // Start a new segment after each snapshot, so that a restart never reads batches that an older
-    // snapshot already covers.
-    shared.log.lock().roll_before_next_append();
-    Ok(())
 }

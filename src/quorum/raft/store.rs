@@ -16,6 +16,7 @@ use openraft::{LeaderId, LogState, OptionalSend, RaftLogReader, Vote};
 use super::entry::{
     Entry, EntryContent, EntryId, Proposal, RaftTypes, StorageError, epoch_of, log_id, term_of,
 };
+use super::errors::storage_result;
 use crate::base::NodeId;
 use crate::os::clock;
 use crate::protocol::codec::RawTaggedFields;
@@ -24,7 +25,9 @@ use crate::quorum::fault::{Fault, IoContext};
 use crate::quorum::shared::{Shared, is_single_voter};
 use crate::quorum::storage::control;
 use crate::quorum::storage::log::MetadataLog;
-use crate::quorum::storage::state_files::{Election, LogStart, LogStartFile, QuorumState};
+use crate::quorum::storage::state_files::{
+    Election, LogStart, LogStartFile, QuorumState, QuorumStateFormat,
+};
 
 /// The maximum size of the entries in one request to a voter, unless a single entry is larger.
 const REPLICATE_BYTES: usize = 1 << 20;
@@ -94,10 +97,8 @@ impl LogStore {
     fn write_vote(&self, vote: &Vote<i32>) -> Result<(), Fault> {
         let log = self.shared.log.lock();
         let election = election_from_vote(vote);
-        let format = self
-            .shared
-            .settings
-            .quorum_state_format(log.kraft_version());
+        let format =
+            QuorumStateFormat::for_kraft_version(log.kraft_version(), &self.shared.settings);
         let state = QuorumState { election, format };
         if is_single_voter(&log, self.shared.settings.node_id) {
             // No other voter depends on the vote of a single voter. Its epoch is final once the
@@ -181,7 +182,7 @@ impl RaftLogReader<RaftTypes> for LogStore {
             Bound::Unbounded => u64::MAX,
         };
         let entries = self.read_entries(from, until, usize::MAX);
-        self.shared.storage_result(entries)
+        storage_result(&self.shared, entries)
     }
 
     async fn limited_get_log_entries(
@@ -190,7 +191,7 @@ impl RaftLogReader<RaftTypes> for LogStore {
         end: u64,
     ) -> Result<Vec<Entry>, StorageError> {
         let entries = self.read_entries(start, end, REPLICATE_BYTES);
-        self.shared.storage_result(entries)
+        storage_result(&self.shared, entries)
     }
 }
 
@@ -211,7 +212,7 @@ impl RaftLogStorage<RaftTypes> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote<i32>) -> Result<(), StorageError> {
-        self.shared.storage_result(self.write_vote(vote))
+        storage_result(&self.shared, self.write_vote(vote))
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote<i32>>, StorageError> {
@@ -229,7 +230,7 @@ impl RaftLogStorage<RaftTypes> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let appended = self.append_entries(entries.into_iter());
-        self.shared.storage_result(appended)?;
+        storage_result(&self.shared, appended)?;
         let file = self.shared.log.lock().newest_file();
         let shared = Arc::clone(&self.shared);
         let done = Box::new(move |result: std::io::Result<()>| {
@@ -247,11 +248,11 @@ impl RaftLogStorage<RaftTypes> for LogStore {
 
     async fn truncate(&mut self, from: EntryId) -> Result<(), StorageError> {
         let truncated = self.shared.log.lock().truncate(from.index);
-        self.shared.storage_result(truncated)
+        storage_result(&self.shared, truncated)
     }
 
     async fn purge(&mut self, until: EntryId) -> Result<(), StorageError> {
-        self.shared.storage_result(self.purge_until(until))
+        storage_result(&self.shared, self.purge_until(until))
     }
 }
 

@@ -12,7 +12,7 @@ use openraft::raft::{
 use openraft::{OptionalSend, Snapshot, Vote};
 use tokio::sync::watch;
 
-use super::entry::{Entry, EntryId, Member, RaftTypes};
+use super::entry::{Entry, EntryId, RaftTypes};
 use crate::base::{NodeId, Uuid};
 use crate::os::{clock, tasks};
 use crate::protocol::codec::Field;
@@ -24,6 +24,7 @@ use crate::quorum::rpc::wire::{
     GrantVoteRequest, GrantVoteResponse, InstallSnapshotRequest, LogPosition, RequestHeader,
     VoteState, VoterRequest,
 };
+use crate::quorum::storage::members::Member;
 
 /// The longest delay between two attempts to replicate to a voter that does not respond.
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(500);

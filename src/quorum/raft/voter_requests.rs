@@ -13,10 +13,9 @@ use tracing::{info, warn};
 
 use super::elections::Elections;
 use super::entry::{Entry, EntryContent, RaftTypes, log_id};
+use super::errors::consensus_fault;
 use super::state_machine::raft_snapshot;
 use crate::base::NodeId;
-use crate::quorum::driver::consensus_fault;
-use crate::quorum::election::pre_vote::LogEnd;
 use crate::quorum::fault::{Fault, IoContext};
 use crate::quorum::rpc::fragments::{Reassembled, Reassembly};
 use crate::quorum::rpc::peers::Peers;
@@ -28,6 +27,7 @@ use crate::quorum::rpc::wire::{
 };
 use crate::quorum::shared::Shared;
 use crate::quorum::storage::control;
+use crate::quorum::storage::eligibility::LogEnd;
 use crate::quorum::storage::received::check_batches;
 use crate::quorum::storage::snapshot::{self, SnapshotId};
 use crate::quorum::storage::state_files::{LogStart, LogStartFile};
@@ -41,16 +41,16 @@ pub(crate) struct QueuedRequest {
     pub(crate) response: oneshot::Sender<Result<Bytes, RejectedRequest>>,
 }
 
-pub(crate) struct VoterRequests<'a> {
-    pub(crate) raft: &'a Raft<RaftTypes>,
-    pub(crate) shared: &'a Arc<Shared>,
-    pub(crate) peers: &'a Peers,
-    pub(crate) elections: &'a Elections,
-    pub(crate) fragments: Mutex<Reassembly>,
+pub(super) struct VoterRequests<'a> {
+    pub(super) raft: &'a Raft<RaftTypes>,
+    pub(super) shared: &'a Arc<Shared>,
+    pub(super) peers: &'a Peers,
+    pub(super) elections: &'a Elections,
+    pub(super) fragments: Mutex<Reassembly>,
 }
 
 impl VoterRequests<'_> {
-    pub(crate) async fn serve(&self, mut queue: mpsc::Receiver<QueuedRequest>) {
+    pub(super) async fn serve(&self, mut queue: mpsc::Receiver<QueuedRequest>) {
         let mut rejections = RejectionLog::default();
         while let Some(request) = queue.recv().await {
             let response = self.execute(&request.message, request.connection).await;

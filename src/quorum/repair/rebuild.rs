@@ -12,7 +12,7 @@ use crate::metadata::record::Record;
 use crate::os::disk::Disk;
 use crate::os::{clock, random};
 use crate::quorum::fault::{Fault, IoContext};
-use crate::quorum::raft::entry::static_members;
+use crate::quorum::storage::members::static_members;
 use crate::quorum::storage::open::PARTITION_DIR;
 use crate::quorum::storage::origin::LogOrigin;
 use crate::quorum::storage::snapshot::{self, SnapshotHeader, SnapshotId};

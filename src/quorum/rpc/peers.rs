@@ -16,8 +16,8 @@ use crate::base::{NodeId, Uuid};
 use crate::os::clock;
 use crate::protocol::codec::{self, Field};
 use crate::protocol::records::control::VoterEndpoint;
-use crate::quorum::raft::entry::{Member, Members};
 use crate::quorum::shared::Shared;
+use crate::quorum::storage::members::{Member, Members};
 
 /// A request gets the time limit of requests once more for each such number of bytes.
 const BYTES_PER_TIMEOUT: usize = 2 << 20;

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use super::members::{Member, Members};
 use crate::base::Uuid;
 use crate::metadata::record::{NoOpRecord, Record};
 use crate::metadata::version::MetadataVersion;
@@ -19,7 +20,6 @@ use crate::protocol::records::control::{
     ControlRecord, LeaderChange, LeaderChangeVoter, Voter, VoterEndpoint,
 };
 use crate::protocol::records::record::Records;
-use crate::quorum::raft::entry::{Member, Members};
 
 /// The tag number of the field with the exact Raft membership; Kafka's own tags start at 0.
 const MEMBERSHIP_TAG: u32 = 1000;

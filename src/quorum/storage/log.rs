@@ -13,15 +13,14 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes, BytesMut};
 use tracing::warn;
 
-use super::retention::FileSize;
+use super::members::Members;
 use super::scan::{self, ExpectedBatch};
-use super::segment::{self, Segment, file_name, offset_in_file_name};
+use super::segment::{self, FileSize, Segment, file_name, offset_in_file_name};
 use super::state_files::LogStart;
 use super::voter_history::{VoterHistory, VoterInfo};
 use crate::os::disk::{DirEntry, Disk, File};
 use crate::protocol::records::batch::{Batch, BatchHeader};
 use crate::quorum::fault::{Fault, IoContext};
-use crate::quorum::raft::entry::Members;
 
 const EPOCHS: &str = "leader-epoch-checkpoint";
 

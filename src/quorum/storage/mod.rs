@@ -10,14 +10,18 @@
 //! - `snapshot`: the `.checkpoint` files
 //! - `retention`: deletes old snapshots and segments
 //! - `state_files`: `quorum-state` and `quorum-anchor`
+//! - `members`: the voters and learners
 //! - `voter_history`: the voters and the kraft.version at each point of the log
 //! - `stored_voters`: reads the voters of a log that is not open
 //! - `voter_state`: whether this voter is catching up, and what is committed
+//! - `eligibility`: whom a voter may elect after it has lost records
 //! - `origin`: how a log began
 
 pub(super) mod control;
+pub(super) mod eligibility;
 pub(super) mod flusher;
 pub(super) mod log;
+pub(super) mod members;
 pub(super) mod open;
 pub(super) mod origin;
 pub(super) mod received;

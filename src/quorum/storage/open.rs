@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use super::log::{LogConfig, MetadataLog};
 use super::snapshot::{self, SnapshotContent, SnapshotId};
-use super::state_files::{Election, LogStart, LogStartFile, QuorumState};
+use super::state_files::{Election, LogStart, LogStartFile, QuorumState, QuorumStateFormat};
 use super::voter_history::VoterInfo;
 use super::voter_state::VoterState;
 use crate::os::disk::Disk;
@@ -66,7 +66,7 @@ pub(crate) fn open(settings: &Settings, disk: Disk) -> Result<OpenedLog, Fault> 
         voter_state = VoterState::open(settings, disk, &dir, &log)?;
         if stored_election.is_none() {
             // As in Kafka, a voter has this file before its first vote.
-            let format = settings.quorum_state_format(log.kraft_version());
+            let format = QuorumStateFormat::for_kraft_version(log.kraft_version(), settings);
             QuorumState { election, format }.write(disk, &dir)?;
         }
     }

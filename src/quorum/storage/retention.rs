@@ -5,35 +5,29 @@
 //! Kafka checks the limits every minute. Barnabas checks them after each snapshot, and on a commit
 //! when the last check is at least a minute old, so an idle node does no work.
 
+use std::path::Path;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
+use super::log::MetadataLog;
+use super::segment::FileSize;
 use super::snapshot::{self, SnapshotId};
 use crate::os::clock;
+use crate::os::disk::Disk;
 use crate::quorum::fault::{Fault, IoContext};
-use crate::quorum::shared::Shared;
+use crate::quorum::settings::Retention;
 
 /// The minimum time between two retention checks while records are committed.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The retention limits of the metadata log; `None` means no limit.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Retention {
-    /// metadata.max.retention.bytes: the limit for the total size of segments and snapshots.
-    pub(crate) bytes: Option<u64>,
-    /// metadata.max.retention.ms: the limit for the age of a snapshot's newest record.
-    pub(crate) age_ms: Option<i64>,
-}
-
-/// The size of a log file: a segment with its base offset, or a snapshot with its end offset.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct FileSize {
-    pub(crate) offset: i64,
-    pub(crate) bytes: u64,
-}
-
 /// Deletes the snapshots and segments that exceed the retention limits.
-pub(crate) fn delete_expired(shared: &Shared) -> Result<(), Fault> {
-    let (disk, dir) = (shared.disk, &shared.dir);
+pub(crate) fn delete_expired(
+    log: &Mutex<MetadataLog>,
+    retention: Retention,
+    disk: Disk,
+    dir: &Path,
+) -> Result<(), Fault> {
     let ids = snapshot::list(disk, dir)?;
     if ids.len() < 2 {
         return Ok(());
@@ -46,18 +40,17 @@ pub(crate) fn delete_expired(shared: &Shared) -> Result<(), Fault> {
             bytes: disk.file_len(&path).context("read", &path)?.unwrap_or(0),
         });
     }
-    let segments = shared.log.lock().segment_sizes();
+    let segments = log.lock().segment_sizes();
     let now_ms = clock::wall_ms();
     let age_ms = |at: usize| Some(now_ms - snapshot::last_timestamp(disk, dir, ids[at])?);
-    let first = first_retained_snapshot(shared.settings.retention, &snapshots, &segments, age_ms);
+    let first = first_retained_snapshot(retention, &snapshots, &segments, age_ms);
     if first == 0 {
         return Ok(());
     }
     for id in &ids[..first] {
         snapshot::remove(disk, dir, *id)?;
     }
-    let mut log = shared.log.lock();
-    log.delete_segments_before(ids[first].end_offset)
+    log.lock().delete_segments_before(ids[first].end_offset)
 }
 
 /// Returns the position of the oldest snapshot to keep.

@@ -8,13 +8,19 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::retention::FileSize;
 use crate::os::disk::{Disk, File, OpenMode};
 use crate::protocol::records::batch::BatchHeader;
 use crate::quorum::fault::{Fault, IoContext};
 
 /// The bytes of batches between two index entries: Kafka's default, also used for its metadata log.
 const INDEX_INTERVAL: u64 = 4096;
+
+/// The size of a log file: a segment with its base offset, or a snapshot with its end offset.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FileSize {
+    pub(crate) offset: i64,
+    pub(crate) bytes: u64,
+}
 
 #[derive(Debug)]
 pub(crate) struct Segment {

@@ -9,6 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::control::{self, INFLATE_MAX, set_offset_and_epoch};
+use super::members::{Members, static_members};
 use super::voter_history::VoterInfo;
 use crate::base::NodeId;
 use crate::metadata::record::Record;
@@ -19,7 +20,6 @@ use crate::protocol::records::batch::{Batch, Batches};
 use crate::protocol::records::control::{ControlRecord, Voter};
 use crate::protocol::records::record::Records;
 use crate::quorum::fault::{Fault, IoContext};
-use crate::quorum::raft::entry::{Members, static_members};
 
 const BOOTSTRAP: &str = "bootstrap.checkpoint";
 const SUFFIX: &str = ".checkpoint";

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::{DirectoryId, NodeId, Uuid};
 use crate::os::disk::Disk;
 use crate::quorum::fault::{Fault, IoContext};
+use crate::quorum::settings::Settings;
 
 const QUORUM_STATE: &str = "quorum-state";
 const LOG_START: &str = "quorum-anchor";
@@ -44,6 +45,16 @@ pub(crate) enum QuorumStateFormat {
     Static(Vec<NodeId>),
     /// Version 1, with the directory id of this node after a vote for itself.
     Dynamic(DirectoryId),
+}
+
+impl QuorumStateFormat {
+    pub(crate) fn for_kraft_version(kraft_version: i16, settings: &Settings) -> Self {
+        if kraft_version == 0 {
+            Self::Static(settings.voters.clone())
+        } else {
+            Self::Dynamic(settings.directory_id)
+        }
+    }
 }
 
 impl Election {

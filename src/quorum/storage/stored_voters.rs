@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::control;
+use super::members::Members;
 use super::open::PARTITION_DIR;
 use super::scan::{self, ExpectedBatch};
 use super::segment::{file_name, offset_in_file_name};
@@ -16,7 +17,6 @@ use crate::os::disk::{Disk, OpenMode};
 use crate::protocol::records::batch::Batch;
 use crate::protocol::records::control::ControlRecord;
 use crate::quorum::fault::{Fault, IoContext};
-use crate::quorum::raft::entry::Members;
 
 /// The ids of voters.
 pub(crate) type VoterIds = BTreeSet<NodeId>;
@@ -147,7 +147,7 @@ fn voter_ids(members: &Members) -> VoterIds {
 mod tests {
     use super::*;
     use crate::os::disk::TempDir;
-    use crate::quorum::raft::entry::static_members;
+    use crate::quorum::storage::members::static_members;
     use crate::quorum::storage::state_files::{Election, QuorumStateFormat};
 
     fn ids(ids: &[i32]) -> VoterIds {

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI16, Ordering};
 
 use super::control;
+use super::members::Members;
 use crate::protocol::records::batch::Batch;
 use crate::protocol::records::control::ControlRecord;
-use crate::quorum::raft::entry::Members;
 
 /// The voters and the kraft.version at one point of the log, such as the end of a snapshot.
 #[derive(Clone, Debug)]
@@ -115,7 +115,7 @@ impl VoterHistory {
 mod tests {
     use super::*;
     use crate::base::NodeId;
-    use crate::quorum::raft::entry::static_members;
+    use crate::quorum::storage::members::static_members;
 
     /// Three configured voters, of which the batch with index 5 records two at kraft.version 1.
     fn upgraded_at_index_5() -> VoterHistory {

@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use super::eligibility::{LogEnd, LostPromises};
 use super::log::MetadataLog;
 use super::origin::LogOrigin;
 use super::state_files::{QuorumState, read_json_file};
 use crate::os::disk::{Disk, File, OpenMode};
 use crate::protocol::records::checksum::crc32c;
-use crate::quorum::election::pre_vote::{LogEnd, LostPromises};
 use crate::quorum::fault::{Fault, IoContext};
 use crate::quorum::settings::Settings;
 

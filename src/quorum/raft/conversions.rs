@@ -1,0 +1,110 @@
+//! Converts between the messages of `rpc::wire` and the votes, log ids and responses of openraft.
+
+use openraft::Vote;
+use openraft::raft::{AppendEntriesResponse, VoteResponse};
+
+use super::entry::{EntryId, epoch_of, log_id, term_of};
+use super::store::election_from_vote;
+use crate::quorum::rpc::wire::{AppendBatchesResponse, GrantVoteResponse, LogPosition, VoteState};
+use crate::quorum::storage::log::MetadataLog;
+
+impl From<&Vote<i32>> for VoteState {
+    fn from(vote: &Vote<i32>) -> Self {
+        let election = election_from_vote(vote);
+        Self {
+            epoch: election.epoch,
+            leader: election.leader.map_or(-1, |id| id.0),
+            voted: election.voted_for.map_or(-1, |id| id.0),
+        }
+    }
+}
+
+impl VoteState {
+    pub(crate) fn to_raft_vote(&self) -> Vote<i32> {
+        let term = term_of(self.epoch);
+        let candidate = [self.leader, self.voted].into_iter().find(|id| *id >= 0);
+        Vote {
+            leader_id: openraft::LeaderId {
+                term,
+                voted_for: candidate,
+            },
+            committed: self.leader >= 0,
+        }
+    }
+}
+
+impl LogPosition {
+    pub(crate) fn new(id: Option<EntryId>, log: &MetadataLog) -> Self {
+        let Some(id) = id else {
+            return Self::default();
+        };
+        Self {
+            index: i64::try_from(id.index).unwrap_or(i64::MAX),
+            epoch: epoch_of(id.leader_id.term),
+            end_offset: log.end_offset_of(id.index).unwrap_or(-1),
+        }
+    }
+
+    pub(crate) fn entry_id(&self) -> Option<EntryId> {
+        let index = u64::try_from(self.index).ok()?;
+        Some(log_id(self.epoch, index))
+    }
+
+    /// Returns `false` if this log contains the same batch with another end offset.
+    pub(crate) fn is_consistent_with(&self, log: &MetadataLog) -> bool {
+        let Some(id) = self.entry_id() else {
+            return true;
+        };
+        let batch = log.position_of(id.index);
+        let epoch = batch.map_or_else(|| log.log_start().epoch, |batch| batch.epoch);
+        let is_same_batch = epoch == self.epoch;
+        let ours = log.end_offset_of(id.index).unwrap_or(self.end_offset);
+        !is_same_batch || self.end_offset < 0 || ours == self.end_offset
+    }
+}
+
+impl AppendBatchesResponse {
+    pub(crate) fn new(response: &AppendEntriesResponse<i32>, log: &MetadataLog) -> Self {
+        let mut out = Self::default();
+        match response {
+            AppendEntriesResponse::Success => {}
+            AppendEntriesResponse::PartialSuccess(matched) => {
+                out.outcome = 1;
+                out.matched = LogPosition::new(*matched, log);
+            }
+            AppendEntriesResponse::Conflict => out.outcome = 2,
+            AppendEntriesResponse::HigherVote(vote) => {
+                out.outcome = 3;
+                out.vote = vote.into();
+            }
+        }
+        out
+    }
+
+    pub(crate) fn to_raft(&self) -> AppendEntriesResponse<i32> {
+        match self.outcome {
+            0 => AppendEntriesResponse::Success,
+            1 => AppendEntriesResponse::PartialSuccess(self.matched.entry_id()),
+            2 => AppendEntriesResponse::Conflict,
+            _ => AppendEntriesResponse::HigherVote(self.vote.to_raft_vote()),
+        }
+    }
+}
+
+impl GrantVoteResponse {
+    pub(crate) fn new(response: &VoteResponse<i32>, log: &MetadataLog) -> Self {
+        Self {
+            vote: (&response.vote).into(),
+            granted: response.vote_granted,
+            last: LogPosition::new(response.last_log_id, log),
+        }
+    }
+
+    pub(crate) fn to_raft(&self) -> VoteResponse<i32> {
+        VoteResponse {
+            vote: self.vote.to_raft_vote(),
+            vote_granted: self.granted,
+            last_log_id: self.last.entry_id(),
+        }
+    }
+}

@@ -1,0 +1,249 @@
+//! Runs a voter: starts openraft, publishes who leads, and requests snapshots and purges.
+//!
+//! Never hold a `borrow()` of openraft's metrics across an await, because openraft would wait for it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use openraft::{Config, Raft, SnapshotPolicy};
+use tokio::sync::{mpsc, oneshot};
+
+use super::elections::Elections;
+use super::entry::{RaftTypes, epoch_of};
+use super::errors::consensus_fault;
+use super::journal::{self, ProposalQueue};
+use super::state_machine::StateMachine;
+use super::store::LogStore;
+use super::voter_requests::{QueuedRequest, VoterRequests};
+use crate::base::{LeaderEpoch, NodeId};
+use crate::os::tasks::{self, Tasks};
+use crate::quorum::fault::Fault;
+use crate::quorum::metadata_loader::MetadataLoader;
+use crate::quorum::rpc::connections::VoterConnections;
+use crate::quorum::rpc::peers::{Peers, VoterTransport};
+use crate::quorum::settings::Settings;
+use crate::quorum::shared::{ElectedLeader, Leadership, Shared};
+use crate::quorum::storage::state_files::Election;
+use crate::quorum::storage::{retention, snapshot};
+
+/// The number of requests of other voters that may wait for the quorum thread.
+const QUEUED_REQUESTS_MAX: usize = 16;
+
+/// Handles to the parts that only a voter runs.
+#[derive(Clone)]
+pub(crate) struct RunningVoter {
+    pub(crate) raft: Raft<RaftTypes>,
+    shared: Arc<Shared>,
+    pub(crate) proposals: Arc<ProposalQueue>,
+    pub(crate) peers: Peers,
+    pub(crate) requests: mpsc::Sender<QueuedRequest>,
+}
+
+impl RunningVoter {
+    /// The Raft index up to which each voter has the log. Only the leader has these indexes.
+    pub(crate) fn matched_indexes(&self) -> BTreeMap<i32, u64> {
+        let replication = self.raft.metrics().borrow().replication.clone();
+        let matched = replication.into_iter().flatten();
+        matched
+            .filter_map(|(voter, id)| Some((voter, id?.index)))
+            .collect()
+    }
+}
+
+/// Runs the voter until `stop` fires or a fault occurs. `ready` gets the result of the start.
+pub(crate) async fn run_voter(
+    shared: &Arc<Shared>,
+    loader: MetadataLoader,
+    election: Election,
+    transport: Option<Arc<dyn VoterTransport>>,
+    ready: impl FnOnce(Result<RunningVoter, Fault>),
+    stop: oneshot::Receiver<()>,
+) {
+    let connections = VoterConnections::new(shared.clone());
+    let transport = transport.unwrap_or_else(|| Arc::new(connections.clone()));
+    let peers = Peers::new(transport, shared.clone());
+    let raft = match start_raft(shared, loader, election, &peers).await {
+        Ok(raft) => raft,
+        Err(fault) => return ready(Err(fault)),
+    };
+    let tasks = Tasks::new();
+    let elections = Elections::new(raft.clone(), shared.clone(), peers.clone(), tasks.clone());
+    let (requests, queued) = mpsc::channel(QUEUED_REQUESTS_MAX);
+    let running = RunningVoter {
+        raft,
+        shared: shared.clone(),
+        proposals: Arc::default(),
+        peers,
+        requests,
+    };
+    ready(Ok(running.clone()));
+    let RunningVoter {
+        raft,
+        peers,
+        proposals,
+        ..
+    } = &running;
+    tasks.spawn(
+        "metadata-journal",
+        journal::run_proposals(raft.clone(), proposals.clone(), tasks.clone()),
+    );
+    let requests = VoterRequests {
+        raft,
+        shared,
+        peers,
+        elections: &elections,
+        fragments: Default::default(),
+    };
+    let result = tokio::select! {
+        biased;
+        result = follow_raft_state(&running, stop) => result,
+        () = requests.serve(queued) => Err(Fault::Ended),
+        // A single voter needs no timers.
+        result = elections.run(), if !shared.is_only_member() => result,
+    };
+    let epoch = shared.leadership.borrow().epoch;
+    shared.publish_leader(
+        Leadership {
+            leader: None,
+            epoch,
+        },
+        None,
+    );
+    proposals.close();
+    tasks.stop();
+    result.unwrap_or_else(|fault| shared.report_fault(fault));
+    // `shutdown` fails only if openraft panicked, which was already reported.
+    let _ = raft.shutdown().await;
+    connections.close();
+    tasks.stop_and_wait().await;
+}
+
+async fn start_raft(
+    shared: &Arc<Shared>,
+    loader: MetadataLoader,
+    election: Election,
+    peers: &Peers,
+) -> Result<Raft<RaftTypes>, Fault> {
+    let id = shared.settings.node_id.0;
+    if shared.log.lock().members().get_node(&id).is_none() {
+        return Err(Fault::NotVoter);
+    }
+    let machine = StateMachine::new(shared.clone(), loader);
+    let store = LogStore::new(shared.clone(), election);
+    let config = Arc::new(raft_config(&shared.settings));
+    let raft = Raft::new(id, config, peers.clone(), store, machine).await;
+    let raft = raft.map_err(consensus_fault)?;
+    if shared.is_only_member() {
+        raft.trigger().elect().await.map_err(consensus_fault)?;
+    }
+    Ok(raft)
+}
+
+fn raft_config(settings: &Settings) -> Config {
+    Config {
+        cluster_name: settings.cluster_id.clone(),
+        // `elections.rs` triggers heartbeats and elections.
+        enable_tick: false,
+        heartbeat_interval: IDLE_MS,
+        // openraft refuses votes for this long after a request of a leader. Pre-votes protect a
+        // leader instead.
+        election_timeout_min: 0,
+        election_timeout_max: 1,
+        // The quorum triggers snapshots and purges itself: snapshots by log size and time, purges
+        // by the snapshots that are kept.
+        snapshot_policy: SnapshotPolicy::Never,
+        max_in_snapshot_log_to_keep: u64::MAX,
+        ..Config::default()
+    }
+}
+
+/// The interval of openraft's timer, which wakes up even if it is off.
+const IDLE_MS: u64 = 24 * 3600 * 1000;
+
+/// Reacts to state changes of openraft until it fails or the quorum is stopped.
+async fn follow_raft_state(
+    running: &RunningVoter,
+    mut stop: oneshot::Receiver<()>,
+) -> Result<(), Fault> {
+    let mut server = running.raft.server_metrics();
+    let mut all_metrics = running.raft.metrics();
+    let mut applied_leader = running.shared.applied_leader.subscribe();
+    loop {
+        publish_leadership(running).await?;
+        tokio::select! {
+            biased;
+            _ = &mut stop => return Ok(()),
+            changed = server.changed() => changed.map_err(|_| Fault::Ended)?,
+            changed = applied_leader.changed() => changed.map_err(|_| Fault::Ended)?,
+            // Only the full metrics report a failure of openraft; their other changes are ignored
+            // here.
+            ended = all_metrics.wait_for(|metrics| metrics.running_state.is_err()) => {
+                let why = ended.ok().and_then(|metrics| metrics.running_state.clone().err());
+                return Err(why.map_or(Fault::Ended, consensus_fault));
+            }
+            () = running.shared.snapshot_due.notified() => {
+                running.raft.trigger().snapshot().await.map_err(consensus_fault)?;
+            }
+            () = running.shared.cleaning_due.notified() => purge_and_delete_expired(running).await?,
+        }
+    }
+}
+
+/// Publishes the current leader. This node is published as leader only after its LeaderChange
+/// record is applied and no batch of an earlier leadership can reach the log any more.
+async fn publish_leadership(running: &RunningVoter) -> Result<(), Fault> {
+    let (leader, epoch) = {
+        let server = running.raft.server_metrics();
+        let now = server.borrow();
+        (now.current_leader, epoch_of(now.vote.leader_id.term))
+    };
+    let this_node = running.shared.settings.node_id;
+    let mut next = Leadership {
+        leader: leader.map(NodeId),
+        epoch: LeaderEpoch(epoch),
+    };
+    if next.leader == Some(this_node) && *running.shared.leadership.borrow() != next {
+        let leader = this_node.0;
+        let applied = *running.shared.applied_leader.borrow();
+        if applied == (ElectedLeader { leader, epoch }) {
+            open_proposal_queue(running, epoch).await?;
+        } else {
+            next.leader = None;
+        }
+    }
+    if next.leader != Some(this_node) {
+        running.proposals.close();
+    }
+    let address = next
+        .leader
+        .and_then(|leader| running.shared.voter_address(leader));
+    running.shared.publish_leader(next, address);
+    Ok(())
+}
+
+/// Opens the append queue at the log end offset, after all earlier proposals.
+async fn open_proposal_queue(running: &RunningVoter, epoch: i32) -> Result<(), Fault> {
+    running.proposals.close();
+    let shared = Arc::clone(&running.shared);
+    // openraft runs this closure behind all queued proposals, so the log end offset includes them.
+    let end_offset = move |_: &_| shared.log.lock().end_offset();
+    let end = running.raft.with_raft_state(end_offset).await;
+    let end = end.map_err(consensus_fault)?;
+    running.proposals.open(epoch, end);
+    Ok(())
+}
+
+/// Purges Raft entries before the second-newest snapshot, and deletes files beyond the retention
+/// limits. Runs after each snapshot, and at intervals while records are committed.
+async fn purge_and_delete_expired(running: &RunningVoter) -> Result<(), Fault> {
+    let shared = Arc::clone(&running.shared);
+    let ids = snapshot::list(shared.disk, &shared.dir)?;
+    let first = retention::log_start_snapshot(&ids);
+    let last = first.and_then(|id| shared.log.lock().index_and_epoch_before(id.end_offset));
+    if let Some((index, _)) = last {
+        let purged = running.raft.trigger().purge_log(index).await;
+        purged.map_err(consensus_fault)?;
+    }
+    let cleaned = tasks::spawn_blocking(move || shared.delete_expired()).await;
+    cleaned.unwrap_or(Err(Fault::Ended))
+}

@@ -1,0 +1,186 @@
+//! What the other parts of a node can read from its quorum, and ask of it.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use tokio::sync::{oneshot, watch};
+
+use super::fault::Fault;
+use super::metadata_loader::{ImageUpdates, PublishedImage};
+use super::progress::ReplicaProgress;
+use super::raft::journal::QuorumJournal;
+use super::raft::voter::RunningVoter;
+use super::raft::voter_requests::QueuedRequest;
+use super::rpc::rejection::RejectedRequest;
+use super::shared::{Leadership, Shared};
+use super::storage::control;
+use crate::base::{DirectoryId, LeaderEpoch, NodeId};
+use crate::client::{ControllerLocation, HostAndPort};
+use crate::metadata::image::MetadataImage;
+use crate::os::clock;
+
+/// Access to the quorum for the other parts of the node, which cannot stop it.
+#[derive(Clone)]
+pub(crate) struct QuorumView {
+    pub(super) shared: Arc<Shared>,
+    pub(super) voter: Option<RunningVoter>,
+    other_voters: Arc<[NodeId]>,
+}
+
+/// The state of the quorum for a DescribeQuorum response.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct QuorumDescription {
+    pub(crate) leadership: Leadership,
+    pub(crate) high_watermark: i64,
+    /// The voters. Only the leader knows the log end offsets of the others.
+    pub(crate) voters: Vec<ReplicaProgress>,
+    pub(crate) observers: Vec<ReplicaProgress>,
+    /// The addresses at which the voters reach each other.
+    pub(crate) addresses: Vec<(NodeId, HostAndPort)>,
+}
+
+impl QuorumView {
+    pub(super) fn new(shared: &Arc<Shared>, voter: Option<RunningVoter>) -> Self {
+        Self {
+            shared: shared.clone(),
+            voter,
+            other_voters: shared.other_voters().into(),
+        }
+    }
+
+    /// The voters without this node, at its start. This release changes no voters at run time.
+    pub(crate) fn other_voters(&self) -> &[NodeId] {
+        &self.other_voters
+    }
+
+    /// Whether this node is the only controller of its cluster.
+    pub(crate) fn is_only_voter(&self) -> bool {
+        self.voter.is_some() && self.other_voters.is_empty()
+    }
+
+    /// Watches the leader and its address.
+    pub(crate) fn location(&self) -> watch::Receiver<Option<ControllerLocation>> {
+        self.shared.location.subscribe()
+    }
+
+    /// Watches the current leader and leader epoch.
+    pub(crate) fn leadership(&self) -> watch::Receiver<Leadership> {
+        self.shared.leadership.subscribe()
+    }
+
+    /// Watches the high watermark: the offset after the last committed record.
+    pub(crate) fn high_watermark(&self) -> watch::Receiver<i64> {
+        self.shared.high_watermark.subscribe()
+    }
+
+    /// Watches the newest committed metadata image.
+    pub(crate) fn image(&self) -> watch::Receiver<PublishedImage> {
+        self.shared.images.subscribe()
+    }
+
+    /// Receives every change of the metadata image. A node has only one such receiver, which must
+    /// keep reading so that changes do not accumulate.
+    pub(crate) fn image_updates(&self) -> ImageUpdates {
+        self.shared.images.updates()
+    }
+
+    /// Returns the journal and the metadata image for the controller of `epoch`; `None` when this
+    /// node does not lead in it. The image contains all earlier records, and only this journal
+    /// appends more.
+    pub(crate) fn open_journal(
+        &self,
+        epoch: LeaderEpoch,
+    ) -> Option<(QuorumJournal, Arc<MetadataImage>)> {
+        let image = Arc::clone(&self.image().borrow().image);
+        let RunningVoter {
+            peers, proposals, ..
+        } = self.voter.as_ref()?;
+        let (queue, version) = (Arc::clone(proposals), image.features.metadata_version());
+        let journal = QuorumJournal::new(queue, epoch.0, version, peers.clone())?;
+        Some((journal, image))
+    }
+
+    /// The finalized kraft.version, which is stored in control records of the log.
+    pub(crate) fn kraft_version(&self) -> i16 {
+        self.shared.kraft_version.load(Ordering::Acquire)
+    }
+
+    /// Whether this node has what an upgrade of kraft.version records about each voter. It keeps that
+    /// until it stops.
+    pub(crate) fn has_identified_voters(&self) -> bool {
+        let voter = self.voter.as_ref();
+        voter.is_some_and(|it| it.peers.identified_voters().is_some())
+    }
+
+    /// Watches for the first fault of the quorum. The node must stop when one occurs.
+    pub(crate) fn first_fault(&self) -> watch::Receiver<Option<Arc<Fault>>> {
+        self.shared.fault.subscribe()
+    }
+
+    /// The state of the quorum for a DescribeQuorum response; `None` unless this node leads. This may
+    /// wait for the disk.
+    pub(crate) fn describe(&self) -> Option<QuorumDescription> {
+        let leadership = *self.shared.leadership.borrow();
+        let this_node = self.shared.settings.node_id;
+        let running = self
+            .voter
+            .as_ref()
+            .filter(|_| leadership.leader == Some(this_node))?;
+        let shared = &self.shared;
+        let matched = running.matched_indexes();
+        let log = shared.log.lock();
+        let voters = control::kafka_voters(log.members()).into_iter();
+        let voters = voters.map(|voter| {
+            let end = matched
+                .get(&voter.id)
+                .and_then(|index| log.end_offset_of(*index));
+            let activity = running.peers.activity(NodeId(voter.id));
+            let mut state = ReplicaProgress {
+                id: NodeId(voter.id),
+                directory: DirectoryId(voter.directory),
+                log_end_offset: end.unwrap_or(-1),
+                last_fetch_ms: activity.last_append_ms.unwrap_or(-1),
+                last_caught_up_ms: activity.last_caught_up_ms.unwrap_or(-1),
+            };
+            if state.id == this_node {
+                state.log_end_offset = log.end_offset();
+                state.last_fetch_ms = clock::wall_ms();
+                state.last_caught_up_ms = state.last_fetch_ms;
+            }
+            state
+        });
+        let voters: Vec<_> = voters.collect();
+        drop(log);
+        let address = |voter: &ReplicaProgress| Some((voter.id, shared.voter_address(voter.id)?));
+        let high_watermark = *shared.high_watermark.borrow();
+        Some(QuorumDescription {
+            leadership,
+            high_watermark,
+            addresses: voters.iter().filter_map(address).collect(),
+            voters,
+            observers: shared.observers.lock().progress(),
+        })
+    }
+
+    /// Executes an encoded request of another voter and returns the encoded response. The channel
+    /// `connection` must close together with the connection of the request.
+    pub(crate) async fn handle_voter_request(
+        &self,
+        message: Bytes,
+        peer: SocketAddr,
+        connection: watch::Receiver<()>,
+    ) -> Result<Bytes, RejectedRequest> {
+        let requests = &self.voter.as_ref().ok_or(Fault::NotVoter)?.requests;
+        let (response, responded) = oneshot::channel();
+        let request = QueuedRequest {
+            message,
+            peer,
+            connection,
+            response,
+        };
+        requests.send(request).await.map_err(|_| Fault::Ended)?;
+        responded.await.map_err(|_| Fault::Ended)?
+    }
+}
