@@ -25,7 +25,7 @@ use super::quorum_test::{decode_records, option_record};
 use super::raft::entry::{Entry, EntryContent, EntryId, log_id, term_of};
 use super::raft::store::{LogStore, election_from_vote};
 use super::raft::voter_requests::save_received_snapshot;
-use super::rpc::wire::{InstallSnapshotRequest, LogPosition};
+use super::rpc::wire::{EntryPosition, InstallSnapshotRequest};
 use super::settings::Settings;
 use super::shared::Shared;
 use super::storage::control;
@@ -33,7 +33,7 @@ use super::storage::members::static_members;
 use super::storage::open::{self, OpenedLog};
 use super::storage::retention;
 use super::storage::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
-use super::storage::state_files::Election;
+use super::storage::state_files::ElectionState;
 
 /// The number of random seeds, restarts per seed, crashes per restart, and steps before a crash.
 const SEEDS: u64 = 40;
@@ -45,7 +45,7 @@ const NOW: i64 = 1_795_980_000_000;
 /// The state that must survive a crash after a step.
 #[derive(Clone, Debug, Default)]
 struct ExpectedState {
-    vote: Election,
+    vote: ElectionState,
     /// All batches by Raft index from 0 on, whether they are in the log or only in a snapshot.
     log: Vec<Bytes>,
     /// The number of durable batches at the start of `log`; `committed` counts the committed ones.
@@ -344,7 +344,7 @@ impl CrashTest {
         let message = InstallSnapshotRequest {
             cluster_id: String::new(),
             vote: (&Vote::new(term_of(id.epoch), 2)).into(),
-            last: LogPosition {
+            last: EntryPosition {
                 index: self.now.log.len() as i64 - 1,
                 epoch: id.epoch,
                 end_offset: id.end_offset,
@@ -465,7 +465,12 @@ fn open_and_check(test: &CrashTest, crashed: &CrashedDisk, at: &Path) -> Option<
     })
 }
 
-fn check_vote(found: &Election, before: &ExpectedState, after: &ExpectedState, is_alone: bool) {
+fn check_vote(
+    found: &ElectionState,
+    before: &ExpectedState,
+    after: &ExpectedState,
+    is_alone: bool,
+) {
     if is_alone {
         // No other voter depends on a single voter's vote; its epoch is in the log with the first
         // batch.
@@ -476,9 +481,9 @@ fn check_vote(found: &Election, before: &ExpectedState, after: &ExpectedState, i
     let saved = before.vote;
     assert!(found.epoch >= saved.epoch, "{found:?} after {saved:?}");
     if found.epoch == saved.epoch && saved.epoch > 0 {
-        let candidate = |vote: &Election| vote.leader.or(vote.voted_for);
+        let candidate = |vote: &ElectionState| vote.leader.or(vote.voted_for);
         let is_found =
-            |vote: &Election| vote.epoch == found.epoch && candidate(vote) == candidate(found);
+            |vote: &ElectionState| vote.epoch == found.epoch && candidate(vote) == candidate(found);
         assert!(
             [saved, after.vote].iter().any(is_found),
             "{found:?} after {saved:?}"

@@ -14,10 +14,10 @@ use super::observer::observer_log::ObserverLog;
 use super::raft::voter;
 use super::rpc::peers::VoterTransport;
 use super::settings::Settings;
-use super::shared::{ElectedLeader, Leadership, Shared};
+use super::shared::{ElectedLeader, LeaderAndEpoch, Shared};
 use super::storage::flusher::Flusher;
 use super::storage::open::{self, OpenedLog};
-use super::storage::state_files::Election;
+use super::storage::state_files::ElectionState;
 use super::view::QuorumView;
 use crate::base::LeaderEpoch;
 use crate::os::disk::Disk;
@@ -70,7 +70,7 @@ async fn run_voter(
     start: ThreadInputs,
     shared: &Arc<Shared>,
     loader: MetadataLoader,
-    election: Election,
+    election: ElectionState,
 ) {
     let ready = |started: Result<_, _>| {
         let view = started.map(|running| QuorumView::new(shared, Some(running)));
@@ -85,7 +85,7 @@ pub(super) fn build_shared_state(
     settings: &Settings,
     disk: Disk,
     opened: OpenedLog,
-) -> Result<(Arc<Shared>, MetadataLoader, Election), Fault> {
+) -> Result<(Arc<Shared>, MetadataLoader, ElectionState), Fault> {
     let images = ImagePublisher::new();
     let mut loader = MetadataLoader::new(Arc::clone(&images));
     if let Some((id, content)) = &opened.snapshot {
@@ -100,7 +100,7 @@ pub(super) fn build_shared_state(
         log: opened.log.into(),
         voter_state: opened.voter_state.into(),
         images,
-        leadership: watch::Sender::new(Leadership {
+        leadership: watch::Sender::new(LeaderAndEpoch {
             leader: None,
             epoch: LeaderEpoch(0),
         }),

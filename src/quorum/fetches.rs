@@ -17,7 +17,7 @@ pub(crate) const FETCH_BYTES_MAX: i32 = 8 << 20;
 
 /// What an observer needs next.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Fetched {
+pub(crate) enum FetchedLog {
     Records(Bytes),
     Snapshot(SnapshotId),
     /// The observer's log differs from this one, in which the `epoch` ends at `end_offset`.
@@ -30,7 +30,7 @@ pub(crate) enum Fetched {
 impl QuorumView {
     /// Continues the log of an observer that ends at `offset` with a batch of `last_epoch`
     /// (ReplicatedLog.validateOffsetAndEpoch). This waits for the disk.
-    pub(crate) fn fetch(&self, offset: i64, last_epoch: i32) -> Result<Fetched, Fault> {
+    pub(crate) fn fetch(&self, offset: i64, last_epoch: i32) -> Result<FetchedLog, Fault> {
         let (start, epoch_end) = {
             let log = self.shared.log.lock();
             (log.log_start(), log.end_offset_for_epoch(last_epoch))
@@ -39,14 +39,14 @@ impl QuorumView {
         if (offset == 0 || is_deleted)
             && let Some(id) = self.newest_snapshot()?
         {
-            return Ok(Fetched::Snapshot(id));
+            return Ok(FetchedLog::Snapshot(id));
         }
         let (epoch, end_offset) = epoch_end.unwrap_or((start.epoch, start.offset));
         if epoch != last_epoch || end_offset < offset {
-            return Ok(Fetched::Diverging { epoch, end_offset });
+            return Ok(FetchedLog::Diverging { epoch, end_offset });
         }
         let records = self.read_committed(offset, FETCH_BYTES_MAX as usize)?;
-        Ok(Fetched::Records(records.unwrap_or_default()))
+        Ok(FetchedLog::Records(records.unwrap_or_default()))
     }
 
     /// Reads a part of a snapshot, and returns it with the size of the whole; `None` if there is no

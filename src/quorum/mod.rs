@@ -22,7 +22,7 @@
 //! controller ─> QuorumJournal ─> openraft ─> store ─> log ─> flusher ─┐
 //!     ▲                             ▲                                 │ durable
 //!     │                             └─────────────────────────────────┘
-//!     └── Leadership, Image <─ metadata_loader <─ state_machine <─ committed batches
+//!     └── leader and image  <─ metadata_loader <─ state_machine <─ committed batches
 //! ```
 
 mod driver;
@@ -61,7 +61,7 @@ use driver::ThreadInputs;
 use fault::IoContext;
 
 pub(crate) use fault::Fault;
-pub(crate) use fetches::{FETCH_BYTES_MAX, Fetched};
+pub(crate) use fetches::{FETCH_BYTES_MAX, FetchedLog};
 pub(crate) use metadata_loader::{ImageUpdate, ImageUpdates, PublishedImage};
 pub(crate) use progress::ReplicaProgress;
 pub(crate) use repair::copy::MetadataCopy;

@@ -26,7 +26,7 @@ use crate::protocol::records::record::Records;
 
 use super::raft::entry;
 use super::raft::journal::QuorumJournal;
-use super::shared::Leadership;
+use super::shared::LeaderAndEpoch;
 use super::storage::control;
 use super::storage::open;
 use super::{Fault, Quorum, Retention, Settings};
@@ -104,7 +104,7 @@ impl TestNode {
 
 async fn wait_for_leadership(quorum: &Quorum) -> LeaderEpoch {
     let mut leadership = quorum.leadership();
-    let mine = |now: &Leadership| now.leader == Some(NodeId(1));
+    let mine = |now: &LeaderAndEpoch| now.leader == Some(NodeId(1));
     let now = *leadership.wait_for(mine).await.unwrap();
     now.epoch
 }

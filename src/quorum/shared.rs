@@ -40,7 +40,7 @@ pub(crate) struct Shared {
     pub(super) kraft_version: Arc<AtomicI16>,
     pub(super) flusher: Flusher,
     pub(super) images: Arc<ImagePublisher>,
-    pub(super) leadership: watch::Sender<Leadership>,
+    pub(super) leadership: watch::Sender<LeaderAndEpoch>,
     /// The leader with its address.
     pub(super) location: watch::Sender<Option<ControllerLocation>>,
     pub(super) observers: Mutex<Observers>,
@@ -61,7 +61,7 @@ pub(crate) struct Shared {
 
 /// The leader and leader epoch of the metadata quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Leadership {
+pub(crate) struct LeaderAndEpoch {
     /// The leader, if known. This node appears as leader only after it has applied all earlier
     /// records.
     pub(crate) leader: Option<NodeId>,
@@ -91,7 +91,7 @@ impl Shared {
     }
 
     /// Publishes the leader. A single node without a controller listener has no address.
-    pub(super) fn publish_leader(&self, next: Leadership, address: Option<HostAndPort>) {
+    pub(super) fn publish_leader(&self, next: LeaderAndEpoch, address: Option<HostAndPort>) {
         if self
             .leadership
             .send_if_modified(|now| std::mem::replace(now, next) != next)

@@ -14,7 +14,7 @@ use super::raft::journal::QuorumJournal;
 use super::raft::voter::RunningVoter;
 use super::raft::voter_requests::QueuedRequest;
 use super::rpc::rejection::RejectedRequest;
-use super::shared::{Leadership, Shared};
+use super::shared::{LeaderAndEpoch, Shared};
 use super::storage::control;
 use crate::base::{DirectoryId, LeaderEpoch, NodeId};
 use crate::client::{ControllerLocation, HostAndPort};
@@ -32,7 +32,7 @@ pub(crate) struct QuorumView {
 /// The state of the quorum for a DescribeQuorum response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct QuorumDescription {
-    pub(crate) leadership: Leadership,
+    pub(crate) leadership: LeaderAndEpoch,
     pub(crate) high_watermark: i64,
     /// The voters. Only the leader knows the log end offsets of the others.
     pub(crate) voters: Vec<ReplicaProgress>,
@@ -66,7 +66,7 @@ impl QuorumView {
     }
 
     /// Watches the current leader and leader epoch.
-    pub(crate) fn leadership(&self) -> watch::Receiver<Leadership> {
+    pub(crate) fn leadership(&self) -> watch::Receiver<LeaderAndEpoch> {
         self.shared.leadership.subscribe()
     }
 

@@ -22,9 +22,9 @@ use super::quorum_test::option_record;
 use super::rpc::peers::{RequestError, ResponseFuture, VoterTransport, decode_response};
 use super::rpc::rejection::RejectedRequest;
 use super::rpc::wire::{
-    self, AppendBatchesRequest, AppendBatchesResponse, FragmentRequest, FragmentResponse,
-    GrantVoteRequest, GrantVoteResponse, LogPosition, PreVoteResponse, RequestHeader, VoteState,
-    VoterRequest,
+    self, AppendBatchesRequest, AppendBatchesResponse, EntryPosition, FragmentRequest,
+    FragmentResponse, GrantVoteRequest, GrantVoteResponse, PreVoteResponse, RequestHeader,
+    VoteState, VoterRequest,
 };
 use super::storage::control;
 use super::storage::voter_state::VoterFile;
@@ -208,8 +208,8 @@ fn first_append() -> AppendBatchesRequest {
 }
 
 /// The position after the batches of [`first_append`].
-fn second_batch() -> LogPosition {
-    LogPosition {
+fn second_batch() -> EntryPosition {
+    EntryPosition {
         index: 1,
         epoch: 1,
         end_offset: 2,
@@ -272,7 +272,7 @@ impl LocalTransport {
     }
 
     /// Whether voter 1 votes for voter 3.
-    async fn gets_vote(&self, epoch: i32, last: LogPosition) -> bool {
+    async fn gets_vote(&self, epoch: i32, last: EntryPosition) -> bool {
         let request = VoterRequest::Vote(GrantVoteRequest {
             vote: VoteState {
                 epoch,
@@ -334,7 +334,7 @@ async fn an_empty_voter_keeps_the_promises_that_the_others_remember() {
     assert_eq!((response.outcome, response.vote.epoch), (3, 4));
     assert!(read_log(dir.path(), 1).is_empty());
     assert!(!voters.gets_vote(4, second_batch()).await);
-    assert!(!voters.gets_vote(5, LogPosition::default()).await);
+    assert!(!voters.gets_vote(5, EntryPosition::default()).await);
     assert!(voters.gets_vote(5, second_batch()).await);
     voters.stop(1).await;
 }

@@ -29,7 +29,7 @@ use crate::metadata::names::CLUSTER_METADATA_TOPIC;
 use crate::os::{clock, tasks};
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::voter::{VoterMessageRequest, VoterMessageResponse};
-use crate::quorum::{self, FETCH_BYTES_MAX, Fetched, QuorumView, SnapshotId};
+use crate::quorum::{self, FETCH_BYTES_MAX, FetchedLog, QuorumView, SnapshotId};
 
 /// A Fetch request to a controller. Its response holds records, while that of a broker refers to
 /// files.
@@ -127,12 +127,12 @@ async fn read_log(
         .with_high_watermark(*committed.borrow())
         .with_log_start_offset(log_start_offset);
     match fetched {
-        Fetched::Records(records) => partition.records = Some(records),
-        Fetched::Snapshot(id) => {
+        FetchedLog::Records(records) => partition.records = Some(records),
+        FetchedLog::Snapshot(id) => {
             partition.snapshot_id.end_offset = id.end_offset;
             partition.snapshot_id.epoch = id.epoch;
         }
-        Fetched::Diverging { epoch, end_offset } => {
+        FetchedLog::Diverging { epoch, end_offset } => {
             partition.diverging_epoch.epoch = epoch;
             partition.diverging_epoch.end_offset = end_offset;
         }

@@ -6,7 +6,7 @@
 //! too. Until a voter has their responses, it neither votes nor acknowledges.
 
 use crate::quorum::rpc::wire::PreVoteResponse;
-use crate::quorum::storage::eligibility::{LogEnd, LostPromises};
+use crate::quorum::storage::eligibility::{EpochAndOffset, LostPromises};
 
 /// The responses of the other voters to one pre-vote.
 pub(crate) struct PreVoteTally {
@@ -52,7 +52,7 @@ impl PreVoteTally {
         let is_enough = self.responses.len() + 1 == self.voters
             || (meets_every_majority && are_old_votes_void)
             || self.is_formatted_majority(own);
-        let log_end = |it: &PreVoteResponse| LogEnd {
+        let log_end = |it: &PreVoteResponse| EpochAndOffset {
             epoch: it.last_epoch,
             offset: it.end_offset,
         };
@@ -149,7 +149,7 @@ mod tests {
         let both = tally(3, &[with_log(false), with_empty_disk()]);
         let expected = LostPromises {
             epoch: 3,
-            log_end: LogEnd {
+            log_end: EpochAndOffset {
                 epoch: 2,
                 offset: 7,
             },

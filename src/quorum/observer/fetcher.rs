@@ -20,7 +20,7 @@ use crate::os::clock;
 use crate::protocol::error::ErrorCode;
 use crate::quorum::fault::Fault;
 use crate::quorum::fetches::FETCH_BYTES_MAX;
-use crate::quorum::shared::{Leadership, Shared};
+use crate::quorum::shared::{LeaderAndEpoch, Shared};
 use crate::quorum::storage::received::check_batches;
 use crate::quorum::storage::snapshot::{self, SnapshotId};
 
@@ -43,7 +43,7 @@ pub(crate) struct Observer {
 
 /// Why the observer stops fetching from a controller.
 #[derive(Debug, thiserror::Error)]
-enum Interruption {
+enum FetchInterruption {
     #[error("the controller at {0} is the leader")]
     Redirected(HostAndPort),
     #[error("the controller responds with {}", .0.name())]
@@ -79,31 +79,33 @@ impl Observer {
             });
             let Err(interruption) = self.follow(&address).await;
             self.shared.publish_leader(
-                Leadership {
+                LeaderAndEpoch {
                     leader: None,
                     epoch: LeaderEpoch(self.epoch),
                 },
                 None,
             );
             match interruption {
-                Interruption::Fault(fault) => return fault,
-                Interruption::Refused(ErrorCode::InconsistentClusterId) if !self.has_fetched => {
+                FetchInterruption::Fault(fault) => return fault,
+                FetchInterruption::Refused(ErrorCode::InconsistentClusterId)
+                    if !self.has_fetched =>
+                {
                     let ours = self.shared.settings.cluster_id.clone();
                     return Fault::OtherCluster { address, ours };
                 }
                 // Two controllers may name each other during an election.
-                Interruption::Redirected(next) if !was_redirected => leader = Some(next),
+                FetchInterruption::Redirected(next) if !was_redirected => leader = Some(next),
                 // After a reset, the same leader is the best guess, and another may be frozen.
-                Interruption::Connection(ClientError::Disconnected { .. })
+                FetchInterruption::Connection(ClientError::Disconnected { .. })
                     if self.has_fetched && self.failures == 0 =>
                 {
                     self.failures += 1;
                     (leader, is_retry) = (Some(address), true);
                 }
-                Interruption::Redirected(_)
-                | Interruption::Refused(_)
-                | Interruption::Invalid(_)
-                | Interruption::Connection(_) => {
+                FetchInterruption::Redirected(_)
+                | FetchInterruption::Refused(_)
+                | FetchInterruption::Invalid(_)
+                | FetchInterruption::Connection(_) => {
                     if self.failures.is_multiple_of(FAILURES_PER_WARNING) {
                         warn!(controller = %address, "cannot fetch the metadata log: {interruption}");
                     }
@@ -128,7 +130,7 @@ impl Observer {
     async fn follow(
         &mut self,
         address: &HostAndPort,
-    ) -> Result<std::convert::Infallible, Interruption> {
+    ) -> Result<std::convert::Infallible, FetchInterruption> {
         let mut connection = self.shared.settings.connect(address).await?;
         let version = connection.version_of::<FetchRequest>().unwrap_or(0);
         // The first response comes at once, so that the leader is known without delay.
@@ -141,14 +143,14 @@ impl Observer {
                 .responses
                 .first()
                 .and_then(|topic| topic.partitions.first());
-            let partition = partition.ok_or(Interruption::Invalid("it has no partition"))?;
+            let partition = partition.ok_or(FetchInterruption::Invalid("it has no partition"))?;
             let leader = NodeId(partition.current_leader.leader_id.0);
             self.epoch = partition.current_leader.leader_epoch.max(self.log.end().1);
             let advertised = self.address_of(leader, &response.node_endpoints);
             if let Err(refused) = check_code(partition.error_code) {
-                return Err(advertised.map_or(refused, Interruption::Redirected));
+                return Err(advertised.map_or(refused, FetchInterruption::Redirected));
             }
-            let leadership = Leadership {
+            let leadership = LeaderAndEpoch {
                 leader: Some(leader),
                 epoch: LeaderEpoch(self.epoch),
             };
@@ -174,7 +176,7 @@ impl Observer {
         &mut self,
         partition: &PartitionData,
         connection: &mut Connection,
-    ) -> Result<(), Interruption> {
+    ) -> Result<(), FetchInterruption> {
         let (diverging, snapshot) = (&partition.diverging_epoch, &partition.snapshot_id);
         if diverging.epoch >= 0 {
             return Ok(self.log.truncate(diverging.epoch, diverging.end_offset)?);
@@ -190,7 +192,7 @@ impl Observer {
         let records = partition.records.as_deref().unwrap_or_default();
         // Kafka cuts the last batch of a response at the size limit.
         let (batches, _) = check_batches(records, offset, last_epoch..=self.epoch)
-            .map_err(Interruption::Invalid)?;
+            .map_err(FetchInterruption::Invalid)?;
         Ok(self.log.append(&batches, partition.high_watermark)?)
     }
 
@@ -198,9 +200,9 @@ impl Observer {
         &mut self,
         id: SnapshotId,
         connection: &mut Connection,
-    ) -> Result<(), Interruption> {
+    ) -> Result<(), FetchInterruption> {
         if id.end_offset < self.log.applied_offset() || id.epoch < 0 {
-            return Err(Interruption::Invalid(
+            return Err(FetchInterruption::Invalid(
                 "its snapshot is older than the metadata of this node",
             ));
         }
@@ -214,17 +216,19 @@ impl Observer {
                 .topics
                 .first()
                 .and_then(|topic| topic.partitions.first());
-            let part = part.ok_or(Interruption::Invalid("it has no partition"))?;
+            let part = part.ok_or(FetchInterruption::Invalid("it has no partition"))?;
             check_code(part.error_code)?;
             if part.position != len(&file) || part.unaligned_records.is_empty() {
-                return Err(Interruption::Invalid("it does not continue the snapshot"));
+                return Err(FetchInterruption::Invalid(
+                    "it does not continue the snapshot",
+                ));
             }
             file.extend_from_slice(&part.unaligned_records);
             if len(&file) >= part.size {
                 break;
             }
         }
-        let content = snapshot::parse(&file).map_err(Interruption::Invalid)?;
+        let content = snapshot::parse(&file).map_err(FetchInterruption::Invalid)?;
         info!(
             end_offset = id.end_offset,
             "loading a metadata snapshot from the leader"
@@ -277,6 +281,6 @@ impl Observer {
     }
 }
 
-fn check_code(code: i16) -> Result<(), Interruption> {
-    ErrorCode::check(code).map_err(Interruption::Refused)
+fn check_code(code: i16) -> Result<(), FetchInterruption> {
+    ErrorCode::check(code).map_err(FetchInterruption::Refused)
 }

@@ -5,7 +5,9 @@ use openraft::raft::{AppendEntriesResponse, VoteResponse};
 
 use super::entry::{EntryId, epoch_of, log_id, term_of};
 use super::store::election_from_vote;
-use crate::quorum::rpc::wire::{AppendBatchesResponse, GrantVoteResponse, LogPosition, VoteState};
+use crate::quorum::rpc::wire::{
+    AppendBatchesResponse, EntryPosition, GrantVoteResponse, VoteState,
+};
 use crate::quorum::storage::log::MetadataLog;
 
 impl From<&Vote<i32>> for VoteState {
@@ -33,7 +35,7 @@ impl VoteState {
     }
 }
 
-impl LogPosition {
+impl EntryPosition {
     pub(crate) fn new(id: Option<EntryId>, log: &MetadataLog) -> Self {
         let Some(id) = id else {
             return Self::default();
@@ -70,7 +72,7 @@ impl AppendBatchesResponse {
             AppendEntriesResponse::Success => {}
             AppendEntriesResponse::PartialSuccess(matched) => {
                 out.outcome = 1;
-                out.matched = LogPosition::new(*matched, log);
+                out.matched = EntryPosition::new(*matched, log);
             }
             AppendEntriesResponse::Conflict => out.outcome = 2,
             AppendEntriesResponse::HigherVote(vote) => {
@@ -96,7 +98,7 @@ impl GrantVoteResponse {
         Self {
             vote: (&response.vote).into(),
             granted: response.vote_granted,
-            last: LogPosition::new(response.last_log_id, log),
+            last: EntryPosition::new(response.last_log_id, log),
         }
     }
 

@@ -38,7 +38,7 @@ use crate::quorum::fault::Fault;
 use crate::quorum::rpc::peers::{Peers, RequestError};
 use crate::quorum::rpc::wire::{PreVoteRequest, PreVoteResponse, VoterRequest};
 use crate::quorum::shared::Shared;
-use crate::quorum::storage::eligibility::{LogEnd, LostPromises};
+use crate::quorum::storage::eligibility::{EpochAndOffset, LostPromises};
 
 /// The time between the first pre-votes of two voters that lose their leader at the same moment.
 const TURN: Duration = Duration::from_millis(20);
@@ -175,7 +175,7 @@ impl Elections {
     pub(super) fn respond(&self, request: &PreVoteRequest) -> PreVoteResponse {
         let mut response = self.own_response();
         let own = self.log_end();
-        let candidate = LogEnd {
+        let candidate = EpochAndOffset {
             epoch: request.last_epoch,
             offset: request.end_offset,
         };
@@ -422,9 +422,9 @@ impl Elections {
         }
     }
 
-    fn log_end(&self) -> LogEnd {
+    fn log_end(&self) -> EpochAndOffset {
         let log = self.shared.log.lock();
-        LogEnd {
+        EpochAndOffset {
             epoch: log.last_epoch(),
             offset: log.end_offset(),
         }

@@ -26,7 +26,7 @@ use crate::quorum::shared::{Shared, is_single_voter};
 use crate::quorum::storage::control;
 use crate::quorum::storage::log::MetadataLog;
 use crate::quorum::storage::state_files::{
-    Election, LogStart, LogStartFile, QuorumState, QuorumStateFormat,
+    ElectionState, LogStart, LogStartFile, QuorumState, QuorumStateFormat,
 };
 
 /// The maximum size of the entries in one request to a voter, unless a single entry is larger.
@@ -36,11 +36,11 @@ const REPLICATE_BYTES: usize = 1 << 20;
 pub(crate) struct LogStore {
     shared: Arc<Shared>,
     /// The vote from `quorum-state` at startup, with an epoch not below that of the last batch.
-    initial_election: Election,
+    initial_election: ElectionState,
 }
 
 impl LogStore {
-    pub(crate) fn new(shared: Arc<Shared>, initial_election: Election) -> Self {
+    pub(crate) fn new(shared: Arc<Shared>, initial_election: ElectionState) -> Self {
         Self {
             shared,
             initial_election,
@@ -258,9 +258,9 @@ impl RaftLogStorage<RaftTypes> for LogStore {
 
 /// Converts openraft's vote: a committed vote names an accepted leader, an uncommitted one the
 /// candidate that this node voted for.
-pub(crate) fn election_from_vote(vote: &Vote<i32>) -> Election {
+pub(crate) fn election_from_vote(vote: &Vote<i32>) -> ElectionState {
     let candidate = vote.leader_id.voted_for.map(NodeId);
-    Election {
+    ElectionState {
         epoch: epoch_of(vote.leader_id.term),
         leader: candidate.filter(|_| vote.committed),
         voted_for: candidate.filter(|_| !vote.committed),
@@ -268,7 +268,7 @@ pub(crate) fn election_from_vote(vote: &Vote<i32>) -> Election {
 }
 
 /// Returns the vote with which openraft starts after a restart.
-pub(crate) fn restored_vote(election: Election, node: NodeId) -> Vote<i32> {
+pub(crate) fn restored_vote(election: ElectionState, node: NodeId) -> Vote<i32> {
     let leader_id = LeaderId {
         term: term_of(election.epoch),
         voted_for: election.leader.or(election.voted_for).map(|id| id.0),
@@ -292,7 +292,7 @@ mod tests {
         }
         let own = restored_vote(election_from_vote(&Vote::new_committed(7, 1)), NodeId(1));
         assert_eq!(own, Vote::new(7, 1));
-        let vote = restored_vote(Election::in_epoch(7), NodeId(1));
+        let vote = restored_vote(ElectionState::in_epoch(7), NodeId(1));
         assert_eq!((vote.leader_id.term, vote.leader_id.voted_for), (7, None));
     }
 }

@@ -20,9 +20,9 @@ use crate::protocol::records::checksum::crc32c;
 use crate::quorum::rpc::fragments::FragmentSize;
 use crate::quorum::rpc::peers::{Peers, RequestError, decode_response};
 use crate::quorum::rpc::wire::{
-    AppendBatchesRequest, AppendBatchesResponse, FragmentRequest, FragmentResponse,
-    GrantVoteRequest, GrantVoteResponse, InstallSnapshotRequest, LogPosition, RequestHeader,
-    VoteState, VoterRequest,
+    AppendBatchesRequest, AppendBatchesResponse, EntryPosition, FragmentRequest, FragmentResponse,
+    GrantVoteRequest, GrantVoteResponse, InstallSnapshotRequest, RequestHeader, VoteState,
+    VoterRequest,
 };
 use crate::quorum::storage::members::Member;
 
@@ -70,8 +70,8 @@ pub(crate) struct VoterClient {
 }
 
 impl VoterClient {
-    fn log_position(&self, id: Option<EntryId>) -> LogPosition {
-        LogPosition::new(id, &self.peers.shared.log.lock())
+    fn log_position(&self, id: Option<EntryId>) -> EntryPosition {
+        EntryPosition::new(id, &self.peers.shared.log.lock())
     }
 
     fn cluster_id(&self) -> String {

@@ -22,8 +22,8 @@ use crate::quorum::metadata_loader::MetadataLoader;
 use crate::quorum::rpc::connections::VoterConnections;
 use crate::quorum::rpc::peers::{Peers, VoterTransport};
 use crate::quorum::settings::Settings;
-use crate::quorum::shared::{ElectedLeader, Leadership, Shared};
-use crate::quorum::storage::state_files::Election;
+use crate::quorum::shared::{ElectedLeader, LeaderAndEpoch, Shared};
+use crate::quorum::storage::state_files::ElectionState;
 use crate::quorum::storage::{retention, snapshot};
 
 /// The number of requests of other voters that may wait for the quorum thread.
@@ -54,7 +54,7 @@ impl RunningVoter {
 pub(crate) async fn run_voter(
     shared: &Arc<Shared>,
     loader: MetadataLoader,
-    election: Election,
+    election: ElectionState,
     transport: Option<Arc<dyn VoterTransport>>,
     ready: impl FnOnce(Result<RunningVoter, Fault>),
     stop: oneshot::Receiver<()>,
@@ -103,7 +103,7 @@ pub(crate) async fn run_voter(
     };
     let epoch = shared.leadership.borrow().epoch;
     shared.publish_leader(
-        Leadership {
+        LeaderAndEpoch {
             leader: None,
             epoch,
         },
@@ -121,7 +121,7 @@ pub(crate) async fn run_voter(
 async fn start_raft(
     shared: &Arc<Shared>,
     loader: MetadataLoader,
-    election: Election,
+    election: ElectionState,
     peers: &Peers,
 ) -> Result<Raft<RaftTypes>, Fault> {
     let id = shared.settings.node_id.0;
@@ -198,7 +198,7 @@ async fn publish_leadership(running: &RunningVoter) -> Result<(), Fault> {
         (now.current_leader, epoch_of(now.vote.leader_id.term))
     };
     let this_node = running.shared.settings.node_id;
-    let mut next = Leadership {
+    let mut next = LeaderAndEpoch {
         leader: leader.map(NodeId),
         epoch: LeaderEpoch(epoch),
     };

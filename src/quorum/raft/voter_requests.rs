@@ -27,7 +27,7 @@ use crate::quorum::rpc::wire::{
 };
 use crate::quorum::shared::Shared;
 use crate::quorum::storage::control;
-use crate::quorum::storage::eligibility::LogEnd;
+use crate::quorum::storage::eligibility::EpochAndOffset;
 use crate::quorum::storage::received::check_batches;
 use crate::quorum::storage::snapshot::{self, SnapshotId};
 use crate::quorum::storage::state_files::{LogStart, LogStartFile};
@@ -269,7 +269,7 @@ impl VoterRequests<'_> {
             return Err(RejectedRequest::Invalid("the last batch is incomplete"));
         }
         if let Some(id) = before.entry_id() {
-            let theirs = LogEnd {
+            let theirs = EpochAndOffset {
                 epoch: before.epoch,
                 offset,
             };
@@ -277,7 +277,7 @@ impl VoterRequests<'_> {
             self.check_batch(&request.vote, id.index, theirs, checksum)?;
         }
         let entries = (first..).zip(batches).map(|(index, batch)| {
-            let theirs = LogEnd {
+            let theirs = EpochAndOffset {
                 epoch: batch.header.partition_leader_epoch,
                 offset: batch.header.next_offset(),
             };
@@ -297,7 +297,7 @@ impl VoterRequests<'_> {
         &self,
         leader: &VoteState,
         index: u64,
-        theirs: LogEnd,
+        theirs: EpochAndOffset,
         checksum: Option<u32>,
     ) -> Result<(), RejectedRequest> {
         let Some(own) = self.shared.log.lock().position_of(index).copied() else {
@@ -334,7 +334,7 @@ impl VoterRequests<'_> {
         if request.header.excludes(self.shared.settings.directory_id.0) {
             return Err(RejectedRequest::Directory);
         }
-        let candidate = LogEnd {
+        let candidate = EpochAndOffset {
             epoch: request.last.epoch.max(0),
             offset: request.last.end_offset.max(0),
         };
@@ -399,7 +399,7 @@ impl VoterRequests<'_> {
             return Ok(wire::encode_response(&own_vote));
         }
         let last = &request.last;
-        let end = LogEnd {
+        let end = EpochAndOffset {
             epoch: last.epoch,
             offset: last.end_offset,
         };

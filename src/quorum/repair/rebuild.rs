@@ -16,7 +16,7 @@ use crate::quorum::storage::members::static_members;
 use crate::quorum::storage::open::PARTITION_DIR;
 use crate::quorum::storage::origin::LogOrigin;
 use crate::quorum::storage::snapshot::{self, SnapshotHeader, SnapshotId};
-use crate::quorum::storage::state_files::{Election, QuorumState, QuorumStateFormat};
+use crate::quorum::storage::state_files::{ElectionState, QuorumState, QuorumStateFormat};
 use crate::quorum::storage::voter_history::VoterInfo;
 use crate::quorum::storage::voter_state::VoterFile;
 
@@ -75,7 +75,7 @@ impl Rebuild<'_> {
         };
         state.write(disk, &dir)?;
         let state = QuorumState {
-            election: Election::in_epoch(id.epoch),
+            election: ElectionState::in_epoch(id.epoch),
             format: match header.voters.kraft_version {
                 0 => QuorumStateFormat::Static(self.voters.clone()),
                 _ => QuorumStateFormat::Dynamic(directory),

@@ -31,7 +31,7 @@ message! {
     }
 
     /// A log id and the end offset of its batch; index -1 means that there is no batch.
-    pub(crate) struct LogPosition {
+    pub(crate) struct EntryPosition {
         index: i64 = -1,
         epoch: i32 = -1,
         end_offset: i64 = -1,
@@ -42,8 +42,8 @@ message! {
     pub(crate) struct AppendBatchesRequest {
         cluster_id: String,
         vote: VoteState,
-        before: LogPosition,
-        committed: LogPosition,
+        before: EntryPosition,
+        committed: EntryPosition,
         batches: Bytes,
     } tagged {
         0 header: RequestHeader,
@@ -82,7 +82,7 @@ message! {
     pub(crate) struct GrantVoteRequest {
         cluster_id: String,
         vote: VoteState,
-        last: LogPosition,
+        last: EntryPosition,
     } tagged {
         0 header: RequestHeader,
     }
@@ -92,7 +92,7 @@ message! {
     pub(crate) struct InstallSnapshotRequest {
         cluster_id: String,
         vote: VoteState,
-        last: LogPosition,
+        last: EntryPosition,
         file: Bytes,
     } tagged {
         0 header: RequestHeader,
@@ -121,7 +121,7 @@ message! {
     /// that `checks_receiver` also accepts fragments.
     pub(crate) struct AppendBatchesResponse {
         outcome: i8,
-        matched: LogPosition,
+        matched: EntryPosition,
         vote: VoteState,
     } tagged {
         0 directory: Uuid,
@@ -133,7 +133,7 @@ message! {
     pub(crate) struct GrantVoteResponse {
         vote: VoteState,
         granted: bool,
-        last: LogPosition,
+        last: EntryPosition,
     }
 }
 
@@ -213,7 +213,7 @@ impl VoterRequest {
             Self::Vote(_) | Self::Install(_) => return false,
             Self::PreVote(_) => return true,
         };
-        let is_possible = |at: &&LogPosition| {
+        let is_possible = |at: &&EntryPosition| {
             at.index < 0
                 || ((0..=epoch).contains(&at.epoch) && at.index.max(at.end_offset) < i64::MAX / 2)
         };
@@ -221,7 +221,7 @@ impl VoterRequest {
     }
 
     /// The log positions on which sender and receiver must agree.
-    pub(crate) fn log_positions(&self) -> Vec<&LogPosition> {
+    pub(crate) fn log_positions(&self) -> Vec<&EntryPosition> {
         match self {
             Self::Append(message) => vec![&message.before, &message.committed],
             Self::Vote(message) => vec![&message.last],

@@ -2,7 +2,7 @@
 
 /// The end of a log, in the order in which an election compares logs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct LogEnd {
+pub(crate) struct EpochAndOffset {
     pub(crate) epoch: i32,
     pub(crate) offset: i64,
 }
@@ -13,7 +13,7 @@ pub(crate) struct LostPromises {
     /// The voter may have voted in this epoch, so earlier leaders must get no acknowledgement.
     pub(crate) epoch: i32,
     /// A candidate with an older log may lack committed records.
-    pub(crate) log_end: LogEnd,
+    pub(crate) log_end: EpochAndOffset,
     /// False if a voter of an earlier release has responded, which does not send its epochs.
     pub(crate) is_proven: bool,
 }

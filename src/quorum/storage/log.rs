@@ -15,7 +15,7 @@ use tracing::warn;
 
 use super::members::Members;
 use super::scan::{self, ExpectedBatch};
-use super::segment::{self, FileSize, Segment, file_name, offset_in_file_name};
+use super::segment::{self, FileSize, MetadataSegment, file_name, offset_in_file_name};
 use super::state_files::LogStart;
 use super::voter_history::{VoterHistory, VoterInfo};
 use crate::os::disk::{DirEntry, Disk, File};
@@ -26,7 +26,7 @@ const EPOCHS: &str = "leader-epoch-checkpoint";
 
 /// The directory of the log and the maximum size of its segments.
 #[derive(Clone, Debug)]
-pub(crate) struct LogConfig {
+pub(crate) struct MetadataLogConfig {
     pub(crate) disk: Disk,
     pub(crate) dir: PathBuf,
     pub(crate) segment_bytes: u64,
@@ -46,14 +46,14 @@ pub(crate) struct BatchPosition {
 
 #[derive(Debug)]
 pub(crate) struct MetadataLog {
-    config: LogConfig,
+    config: MetadataLogConfig,
     /// Segments before the log start. They are never read; their files are kept only for retention.
     archived: VecDeque<FileSize>,
     /// The leader epochs that started in archived segments, with their start offsets.
     archived_epochs: Vec<(i32, i64)>,
     /// The retention limit: archived segments that end before this offset are deleted.
     retained_from: i64,
-    segments: Vec<Segment>,
+    segments: Vec<MetadataSegment>,
     log_start: LogStart,
     positions: VecDeque<BatchPosition>,
     epochs: Vec<(i32, i64)>,
@@ -67,7 +67,7 @@ impl MetadataLog {
     /// tail and refuses corruption before the tail. A directory without segments gives an empty log
     /// without files. Segments that end before `start` are not read.
     pub(crate) fn open(
-        config: LogConfig,
+        config: MetadataLogConfig,
         base_voters: VoterInfo,
         start: i64,
     ) -> Result<Self, Fault> {
@@ -123,7 +123,7 @@ impl MetadataLog {
 
     /// Loads a segment. Returns `false` if its invalid tail was truncated: no segment may follow.
     fn load_segment(&mut self, base_offset: i64, is_newest: bool) -> Result<bool, Fault> {
-        let mut segment = Segment::open(self.config.disk, &self.config.dir, base_offset)?;
+        let mut segment = MetadataSegment::open(self.config.disk, &self.config.dir, base_offset)?;
         let file = Arc::clone(&segment.file);
         let expected = self.next_batch();
         let valid = scan::for_each_valid_batch(&file, expected, |batch| {
@@ -151,8 +151,13 @@ impl MetadataLog {
 
     /// Returns an error if a valid batch follows the invalid one, because truncation would lose
     /// acknowledged records. Only in the newest segment can both belong to one torn append.
-    fn check_tail(&self, segment: &Segment, position: u64, is_newest: bool) -> Result<(), Fault> {
-        let Segment { file, path, .. } = segment;
+    fn check_tail(
+        &self,
+        segment: &MetadataSegment,
+        position: u64,
+        is_newest: bool,
+    ) -> Result<(), Fault> {
+        let MetadataSegment { file, path, .. } = segment;
         let next = scan::find_valid_batch(file, position, self.next_batch());
         let Some(next) = next.context("read", path)? else {
             return Ok(());
@@ -173,7 +178,7 @@ impl MetadataLog {
     fn delete_empty_segments(&self, segment_offsets: &[i64]) -> Result<(), Fault> {
         let truncated = self.segments.last().expect("one was truncated");
         for offset in segment_offsets {
-            let segment = Segment::open(self.config.disk, &self.config.dir, *offset)?;
+            let segment = MetadataSegment::open(self.config.disk, &self.config.dir, *offset)?;
             let next = scan::find_valid_batch(&segment.file, 0, self.next_batch());
             if let Some(next) = next.context("read", &segment.path)? {
                 return Err(Fault::Damaged {
@@ -272,7 +277,7 @@ impl MetadataLog {
     }
 
     fn new_segment(&mut self) -> Result<(), Fault> {
-        let segment = Segment::create(self.config.disk, &self.config.dir, self.end_offset)?;
+        let segment = MetadataSegment::create(self.config.disk, &self.config.dir, self.end_offset)?;
         self.segments.push(segment);
         Ok(())
     }
@@ -311,7 +316,7 @@ impl MetadataLog {
 
     /// Reopens a truncated segment and rebuilds its indexes from its batches.
     fn reopen_segment(&mut self, base_offset: i64) -> Result<(), Fault> {
-        let mut segment = Segment::open(self.config.disk, &self.config.dir, base_offset)?;
+        let mut segment = MetadataSegment::open(self.config.disk, &self.config.dir, base_offset)?;
         let file = Arc::clone(&segment.file);
         let (offset, epoch) = (base_offset, 0);
         let first = ExpectedBatch { offset, epoch };
@@ -337,7 +342,7 @@ impl MetadataLog {
 
     /// Returns the base offsets and sizes of all segments, including archived ones.
     pub(crate) fn segment_sizes(&self) -> Vec<FileSize> {
-        let loaded = self.segments.iter().map(Segment::file_size);
+        let loaded = self.segments.iter().map(MetadataSegment::file_size);
         self.archived.iter().copied().chain(loaded).collect()
     }
 
@@ -401,7 +406,7 @@ impl MetadataLog {
         if let Some(first) = positions.first() {
             let segments = &self.segments;
             let at = segments.partition_point(|s| s.base_offset < first.segment_offset);
-            let Segment { file, path, .. } = &segments[at];
+            let MetadataSegment { file, path, .. } = &segments[at];
             let read = file.read_exact_at(&mut bytes, first.position);
             read.context("read", path)?;
         }
@@ -516,7 +521,7 @@ impl MetadataLog {
 
     /// Syncs all batches to disk. Only the newest segment can have unsynced ones.
     pub(crate) fn sync(&self) -> Result<(), Fault> {
-        self.segments.last().map_or(Ok(()), Segment::sync)
+        self.segments.last().map_or(Ok(()), MetadataSegment::sync)
     }
 
     /// Closes the log in the same state as Kafka's clean shutdown.
@@ -603,7 +608,7 @@ fn parse_epoch_checkpoint(text: &str) -> Vec<(i32, i64)> {
     entries.unwrap_or_default()
 }
 
-fn position_at_end(segment: &Segment, header: &BatchHeader) -> BatchPosition {
+fn position_at_end(segment: &MetadataSegment, header: &BatchHeader) -> BatchPosition {
     BatchPosition {
         segment_offset: segment.base_offset,
         position: segment.size,

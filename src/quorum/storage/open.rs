@@ -7,9 +7,9 @@
 
 use std::path::{Path, PathBuf};
 
-use super::log::{LogConfig, MetadataLog};
+use super::log::{MetadataLog, MetadataLogConfig};
 use super::snapshot::{self, SnapshotContent, SnapshotId};
-use super::state_files::{Election, LogStart, LogStartFile, QuorumState, QuorumStateFormat};
+use super::state_files::{ElectionState, LogStart, LogStartFile, QuorumState, QuorumStateFormat};
 use super::voter_history::VoterInfo;
 use super::voter_state::VoterState;
 use crate::os::disk::Disk;
@@ -26,7 +26,7 @@ const PARTITION_METADATA_TEXT: &str = "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAA
 pub(crate) struct OpenedLog {
     pub(crate) dir: PathBuf,
     pub(crate) log: MetadataLog,
-    pub(crate) election: Election,
+    pub(crate) election: ElectionState,
     pub(crate) voter_state: VoterState,
     pub(crate) snapshot: Option<(SnapshotId, SnapshotContent)>,
 }
@@ -42,7 +42,7 @@ pub(crate) fn open(settings: &Settings, disk: Disk) -> Result<OpenedLog, Fault> 
     let no_content = SnapshotContent::default();
     let initial = content.as_ref().unwrap_or(&no_content);
     let voters = initial.voter_info(&settings.voters);
-    let config = LogConfig {
+    let config = MetadataLogConfig {
         disk,
         dir: dir.clone(),
         segment_bytes: settings.segment_bytes,
@@ -197,9 +197,9 @@ fn log_start_after_snapshot(id: SnapshotId) -> LogStart {
 fn restored_election(
     log: &MetadataLog,
     newest: Option<SnapshotId>,
-    found: Option<Election>,
-) -> Election {
+    found: Option<ElectionState>,
+) -> ElectionState {
     let epoch = log.last_epoch().max(newest.map_or(0, |id| id.epoch));
     let found = found.filter(|found| found.epoch >= epoch);
-    found.unwrap_or_else(|| Election::in_epoch(epoch))
+    found.unwrap_or_else(|| ElectionState::in_epoch(epoch))
 }

@@ -23,7 +23,7 @@ pub(crate) struct FileSize {
 }
 
 #[derive(Debug)]
-pub(crate) struct Segment {
+pub(crate) struct MetadataSegment {
     pub(crate) base_offset: i64,
     pub(crate) file: Arc<File>,
     pub(crate) path: PathBuf,
@@ -42,7 +42,7 @@ struct MaxTimestamp {
     offset: i64,
 }
 
-impl Segment {
+impl MetadataSegment {
     /// Creates the files of a new segment. Their names are durable once the directory is synced.
     pub(crate) fn create(disk: Disk, dir: &Path, base_offset: i64) -> Result<Self, Fault> {
         let path = dir.join(file_name(base_offset, "log"));

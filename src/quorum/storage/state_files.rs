@@ -25,7 +25,7 @@ const LOG_START: &str = "quorum-anchor";
 /// The leader that this node follows, or the candidate that it voted for, in the newest known
 /// leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub(crate) struct Election {
+pub(crate) struct ElectionState {
     pub(crate) epoch: i32,
     pub(crate) leader: Option<NodeId>,
     pub(crate) voted_for: Option<NodeId>,
@@ -34,7 +34,7 @@ pub(crate) struct Election {
 /// The content of the file `quorum-state`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct QuorumState {
-    pub(crate) election: Election,
+    pub(crate) election: ElectionState,
     pub(crate) format: QuorumStateFormat,
 }
 
@@ -57,7 +57,7 @@ impl QuorumStateFormat {
     }
 }
 
-impl Election {
+impl ElectionState {
     /// An epoch in which this node knows no leader and has not voted.
     pub(crate) fn in_epoch(epoch: i32) -> Self {
         Self {
@@ -69,9 +69,9 @@ impl Election {
 
 impl QuorumState {
     /// Reads `quorum-state`; `None` when the file is missing, or empty after a power failure.
-    pub(crate) fn read(disk: Disk, dir: &Path) -> Result<Option<Election>, Fault> {
+    pub(crate) fn read(disk: Disk, dir: &Path) -> Result<Option<ElectionState>, Fault> {
         let file: Option<QuorumStateFile> = read_json_file(disk, dir, QUORUM_STATE)?;
-        Ok(file.map(|file| Election {
+        Ok(file.map(|file| ElectionState {
             epoch: file.leader_epoch,
             leader: node_id(file.leader_id),
             voted_for: node_id(file.voted_id),
@@ -107,7 +107,7 @@ impl QuorumState {
         };
         match &self.format {
             QuorumStateFormat::Static(voters) => {
-                let voters = voters.iter().map(|id| Voter { voter_id: id.0 });
+                let voters = voters.iter().map(|id| CurrentVoter { voter_id: id.0 });
                 file.cluster_id = Some("");
                 file.applied_offset = Some(0);
                 file.current_voters = Some(voters.collect());
@@ -188,7 +188,7 @@ struct QuorumStateFile {
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     applied_offset: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    current_voters: Option<Vec<Voter>>,
+    current_voters: Option<Vec<CurrentVoter>>,
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     voted_directory_id: Option<String>,
     #[serde(skip_deserializing, rename = "data_version")]
@@ -197,7 +197,7 @@ struct QuorumStateFile {
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Voter {
+struct CurrentVoter {
     voter_id: i32,
 }
 
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn quorum_state_is_written_in_kafkas_format() {
-        let election = Election {
+        let election = ElectionState {
             epoch: 2,
             leader: Some(NodeId(1)),
             voted_for: None,
@@ -258,7 +258,7 @@ mod tests {
         assert_eq!(QuorumState::read(Disk, dir.path()).unwrap(), None);
         let missing = LogStartFile::read(Disk, dir.path()).unwrap();
         assert_eq!(missing, LogStartFile::default());
-        let election = Election {
+        let election = ElectionState {
             epoch: 7,
             leader: None,
             voted_for: Some(NodeId(3)),

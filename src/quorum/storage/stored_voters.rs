@@ -148,7 +148,7 @@ mod tests {
     use super::*;
     use crate::os::disk::TempDir;
     use crate::quorum::storage::members::static_members;
-    use crate::quorum::storage::state_files::{Election, QuorumStateFormat};
+    use crate::quorum::storage::state_files::{ElectionState, QuorumStateFormat};
 
     fn ids(ids: &[i32]) -> VoterIds {
         ids.iter().copied().map(NodeId).collect()
@@ -175,7 +175,7 @@ mod tests {
         Disk.write_atomically(&segment, &log).unwrap();
         if let Some((epoch, voters)) = state {
             let state = QuorumState {
-                election: Election::in_epoch(epoch),
+                election: ElectionState::in_epoch(epoch),
                 format: QuorumStateFormat::Static(Vec::from_iter(ids(voters))),
             };
             state.write(Disk, &dir).unwrap();

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::eligibility::{LogEnd, LostPromises};
+use super::eligibility::{EpochAndOffset, LostPromises};
 use super::log::MetadataLog;
 use super::origin::LogOrigin;
 use super::state_files::{QuorumState, read_json_file};
@@ -138,7 +138,7 @@ impl VoterState {
     }
 
     /// Whether a candidate with this log has every record that this voter may have lost.
-    pub(crate) fn may_elect(&self, candidate: LogEnd) -> bool {
+    pub(crate) fn may_elect(&self, candidate: EpochAndOffset) -> bool {
         !self.is_passive() && self.lost_promises.is_none_or(|it| candidate >= it.log_end)
     }
 
