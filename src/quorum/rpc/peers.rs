@@ -61,12 +61,28 @@ pub(crate) struct VoterActivity {
     pub(crate) last_caught_up_ms: Option<i64>,
     /// The id of the voter's metadata directory, once a response has contained it.
     directory: Option<Uuid>,
-    /// Why the last request has failed. The same reason is logged only once in a row.
+    /// Why the last request has failed.
     pub(crate) failure: Option<String>,
     /// Whether the last request had neither a response nor a refusal.
     pub(crate) is_unreachable: bool,
     /// Since when the voter reports that its own requests to this node fail.
     pub(crate) cannot_reach_us_since: Option<Instant>,
+}
+
+impl VoterActivity {
+    /// Records the result of a request, and returns whether it should be logged. The reason why a
+    /// voter is unreachable may differ with each attempt, for example behind a proxy, so only the
+    /// first one is logged.
+    fn record_result(&mut self, error: Option<&RequestError>, now: Instant) -> bool {
+        let failure = error.map(ToString::to_string);
+        let is_unreachable = matches!(error, Some(RequestError::Failed(_)));
+        let is_repeated = (is_unreachable && self.is_unreachable) || failure == self.failure;
+        if failure.is_none() {
+            self.last_response = Some(now);
+        }
+        (self.failure, self.is_unreachable) = (failure, is_unreachable);
+        !is_repeated
+    }
 }
 
 /// Sends requests to the other voters.
@@ -215,19 +231,13 @@ impl Peers {
     }
 
     fn record_result(&self, voter: NodeId, error: Option<&RequestError>) {
-        let failure = error.map(ToString::to_string);
         let mut activities = self.activities.lock();
         let activity = activities.entry(voter).or_default();
-        activity.is_unreachable = matches!(error, Some(RequestError::Failed(_)));
-        if failure.is_none() {
-            activity.last_response = Some(clock::now());
-        }
-        if failure == activity.failure {
+        if !activity.record_result(error, clock::now()) {
             return;
         }
-        activity.failure.clone_from(&failure);
         drop(activities);
-        match failure {
+        match error.map(ToString::to_string) {
             // The voters of a new cluster pass through this state.
             Some(reason) if reason == RejectedRequest::Passive.to_string() => {
                 info!("requests to {} fail: {reason}", self.describe(voter));
@@ -248,4 +258,32 @@ impl Peers {
 
 pub(crate) fn decode_response<T: Field>(bytes: &[u8]) -> Result<T, RequestError> {
     codec::decode(bytes, 0, true).map_err(RequestError::failed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unreachable_voter_is_logged_once_until_it_responds_or_refuses() {
+        let failed = |reason: &str| Some(RequestError::failed(reason));
+        let refused = |reason: &str| Some(RequestError::Refused(reason.to_owned()));
+        let mut activity = VoterActivity::default();
+        for (error, is_logged) in [
+            (failed("not connected"), true),
+            (failed("reset"), false),
+            (failed("not connected"), false),
+            (None, true),
+            (None, false),
+            (failed("reset"), true),
+            (refused("another cluster"), true),
+            (refused("another cluster"), false),
+            (refused("other voters"), true),
+            (failed("reset"), true),
+        ] {
+            let logs = activity.record_result(error.as_ref(), clock::now());
+            assert_eq!(logs, is_logged, "{error:?}");
+            assert_eq!(activity.failure, error.map(|it| it.to_string()));
+        }
+    }
 }
