@@ -169,6 +169,8 @@ const PURE_MODULES: &[&str] = &[
     "machine/mod.rs",
     "protocol/codec.rs",
     "protocol/error.rs",
+    "quorum/election",
+    "quorum/storage/eligibility.rs",
     "replica/replication/fetch_state.rs",
     "replica/partition/follower_progress.rs",
     "replica/partition/isr.rs",

@@ -243,7 +243,7 @@ impl LocalTransport {
         });
         self.start(dir, 1).await;
         let shared = self.running.lock()[&1].shared.clone();
-        while shared.voter_state.lock().is_passive() {
+        while shared.voter_state.lock().eligibility().is_passive() {
             clock::sleep(Duration::from_millis(1)).await;
         }
         *self.stand_in.lock() = None;

@@ -8,15 +8,25 @@
 use crate::quorum::rpc::wire::PreVoteResponse;
 use crate::quorum::storage::eligibility::{EpochAndOffset, LostPromises};
 
+/// The result of a pre-vote request to one voter.
+#[derive(Debug)]
+pub(crate) enum PreVoteAnswer {
+    Response(PreVoteResponse),
+    /// A node runs at the address of the voter, but disagrees about the quorum.
+    Refusal,
+    Failure,
+}
+
 /// The responses of the other voters to one pre-vote.
-pub(crate) struct PreVoteTally {
+#[derive(Debug)]
+pub(super) struct PreVoteTally {
     voters: usize,
     responses: Vec<PreVoteResponse>,
     has_refusal: bool,
 }
 
 impl PreVoteTally {
-    pub(crate) fn new(voters: usize) -> Self {
+    pub(super) fn new(voters: usize) -> Self {
         Self {
             voters,
             responses: Vec::new(),
@@ -24,17 +34,16 @@ impl PreVoteTally {
         }
     }
 
-    pub(crate) fn add(&mut self, response: PreVoteResponse) {
+    pub(super) fn add(&mut self, response: PreVoteResponse) {
         self.responses.push(response);
     }
 
-    /// Records that a node runs at the address of a voter, but disagrees about the quorum.
-    pub(crate) fn add_refusal(&mut self) {
+    pub(super) fn add_refusal(&mut self) {
         self.has_refusal = true;
     }
 
     /// Whether the responses so far and that of the candidate itself allow an election.
-    pub(crate) fn is_won(&self, own: &PreVoteResponse) -> bool {
+    pub(super) fn is_won(&self, own: &PreVoteResponse) -> bool {
         let granted = self.responses.iter().chain([own]).filter(|it| it.granted);
         let reliable = granted.clone().filter(is_reliable).count();
         own.granted && (reliable >= self.majority() || granted.count() == self.voters)
@@ -42,7 +51,7 @@ impl PreVoteTally {
 
     /// What the voter with the response `own` may have promised; `None` if too few have responded.
     /// `are_old_votes_void` means that no candidate can still count a vote of its earlier process.
-    pub(crate) fn lost_promises(
+    pub(super) fn lost_promises(
         &self,
         own: &PreVoteResponse,
         are_old_votes_void: bool,
@@ -72,7 +81,7 @@ impl PreVoteTally {
     }
 
     /// Whether a majority takes part already, as in a cluster that was founded a moment ago.
-    pub(crate) fn has_reliable_majority(&self) -> bool {
+    pub(super) fn has_reliable_majority(&self) -> bool {
         self.responses.iter().filter(is_reliable).count() >= self.majority()
     }
 
@@ -86,7 +95,7 @@ impl PreVoteTally {
     }
 
     /// A leader with which another voter is in contact.
-    pub(crate) fn leader(&self) -> Option<i32> {
+    pub(super) fn leader(&self) -> Option<i32> {
         let mut leaders = self.responses.iter().map(|response| response.leader);
         leaders.find(|leader| *leader >= 0)
     }

@@ -1,30 +1,15 @@
-//! The timers of a voter: when it stands for election, sends heartbeats and resigns. openraft's own
-//! timers are off, because they know neither pre-votes nor resignation.
-//!
-//! ```text
-//!           the leader is silent, or its connection closes        a majority approves
-//! follower ───────────────────────────────────────────────> pre-vote ──────────> candidate
-//!    ^  a request of a leader arrives                        │ ^  ^    no majority   │ │
-//!    └───────────────────────────────────────────────────────┘ │  └──────────────────┘ │ elected
-//!                                   no majority responds       └────── leader <────────┘
-//! ```
-//!
-//! A voter that is in contact with a leader refuses pre-votes, so a returning voter causes no
-//! election. A voter that may have lost records learns from its pre-votes when it may take part.
-//!
-//! A leader needs only its own connections to lead, but brokers must connect to it. So followers
-//! probe its address, and it resigns if a majority cannot reach it, as Kafka's leader does when
-//! nobody fetches.
+//! Drives the state machine of `election/`: reports events to it and performs its actions.
+//! openraft's own timers are off, because they know neither pre-votes nor resignation.
 
-use std::convert::Infallible;
+use std::future::{pending, ready};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use openraft::raft::VoteRequest;
 use openraft::{Raft, ServerState, Vote};
-use parking_lot::Mutex;
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 use tracing::{info, warn};
 
@@ -33,45 +18,34 @@ use super::errors::consensus_fault;
 use crate::base::NodeId;
 use crate::os::tasks::Tasks;
 use crate::os::{clock, random};
-use crate::quorum::election::pre_vote::PreVoteTally;
+use crate::quorum::election::action::{ElectionAction, ElectionWarning, ResignationCause};
+use crate::quorum::election::facts::{OtherVoter, VoterFacts};
+use crate::quorum::election::pre_vote::PreVoteAnswer;
+use crate::quorum::election::role::VoterRole;
 use crate::quorum::fault::Fault;
 use crate::quorum::rpc::peers::{Peers, RequestError};
 use crate::quorum::rpc::wire::{PreVoteRequest, PreVoteResponse, VoterRequest};
 use crate::quorum::shared::Shared;
-use crate::quorum::storage::eligibility::{EpochAndOffset, LostPromises};
-
-/// The time between the first pre-votes of two voters that lose their leader at the same moment.
-const TURN: Duration = Duration::from_millis(20);
-/// The number of heartbeats within the time after which a follower gives up its leader.
-const HEARTBEATS_PER_TIMEOUT: u32 = 4;
-/// How often a voter without a leader repeats its warning.
-const WARNING_INTERVAL: Duration = Duration::from_secs(30);
+use crate::quorum::storage::eligibility::EpochAndOffset;
 
 const PASSIVE: &str = "the metadata log of this controller is empty or incomplete, so it neither \
     votes nor founds a cluster until the other controllers have responded";
 
-/// The election state of this voter.
+/// The elections of this voter.
 pub(super) struct Elections {
     raft: Raft<RaftTypes>,
     shared: Arc<Shared>,
     peers: Peers,
     tasks: Tasks,
-    contact: watch::Sender<Option<LeaderContact>>,
-    /// Until then, this voter leaves the election to a candidate that it has approved.
-    yields_until: Mutex<Instant>,
-    /// Ends the delay between two pre-votes.
-    pre_vote_due: Notify,
-    /// From then on, the requests that an earlier process of this voter has answered have timed out.
-    old_votes_void_at: Instant,
+    state: Mutex<RoleAndConnection>,
+    /// Wakes [`Self::run`] after an event that a request of another voter has caused.
+    event: Notify,
 }
 
-/// The last request of a leader.
-#[derive(Clone)]
-struct LeaderContact {
-    leader: NodeId,
-    valid_until: Instant,
-    /// A channel that closes together with the connection of the request.
-    connection: watch::Receiver<()>,
+struct RoleAndConnection {
+    role: VoterRole,
+    /// A channel that closes together with the connection of the leader's last request.
+    connection: Option<watch::Receiver<()>>,
 }
 
 impl Elections {
@@ -81,66 +55,86 @@ impl Elections {
         peers: Peers,
         tasks: Tasks,
     ) -> Self {
+        let state = RoleAndConnection {
+            role: VoterRole::new(&shared.settings, clock::now()),
+            connection: None,
+        };
         Self {
-            old_votes_void_at: clock::now() + shared.settings.timeouts.request,
             raft,
             shared,
             peers,
             tasks,
-            contact: watch::Sender::new(None),
-            yields_until: clock::now().into(),
-            pre_vote_due: Notify::new(),
+            state: state.into(),
+            event: Notify::new(),
         }
     }
 
-    /// Runs the timers until openraft fails.
+    /// Runs the state machine until openraft fails.
     pub(super) async fn run(&self) -> Result<(), Fault> {
-        tokio::select! {
-            biased;
-            result = self.play_roles() => result,
-            never = self.probe_leaders() => match never {},
-        }
-    }
-
-    async fn probe_leaders(&self) -> Infallible {
-        let timeout = self.shared.settings.timeouts.fetch;
-        loop {
-            let has_reached = match self.live_contact() {
-                Some(contact) => self.request_pre_vote(contact.leader, true).await.1.is_ok(),
-                None => false,
-            };
-            let retry_delay = timeout / HEARTBEATS_PER_TIMEOUT;
-            clock::sleep(if has_reached { timeout } else { retry_delay }).await;
-        }
-    }
-
-    async fn play_roles(&self) -> Result<(), Fault> {
         let mut server = self.raft.server_metrics();
-        let mut contacts = self.contact.subscribe();
+        let (mut pre_votes, mut probes) = (FuturesUnordered::new(), FuturesUnordered::new());
         loop {
-            contacts.mark_unchanged();
-            let led = self.led_epoch();
-            let role = async {
-                match (led, self.live_contact()) {
-                    (Some(epoch), _) => self.lead(epoch).await,
-                    (None, Some(contact)) => {
-                        contact.ended().await;
-                        Ok(())
+            // After a stall of this thread, the answers that have arrived count before the deadline.
+            while let Some(Some((voter, answer))) = pre_votes.next().now_or_never() {
+                self.role().pre_vote_answered(voter, answer);
+            }
+            let facts = self.facts();
+            let actions = self.role().advance(&facts, with_jitter, clock::now());
+            if actions.is_empty() {
+                tokio::select! {
+                    biased;
+                    changed = server.changed() => changed.map_err(|_| Fault::Ended)?,
+                    () = self.event.notified() => {}
+                    Some((voter, answer)) = pre_votes.next() => {
+                        self.role().pre_vote_answered(voter, answer);
                     }
-                    (None, None) => self.campaign().await,
+                    Some((_, answer)) = probes.next() => {
+                        let has_reached = matches!(answer, PreVoteAnswer::Response(_));
+                        self.role().probe_ended(has_reached, clock::now());
+                    }
+                    () = self.leader_disconnected() => {}
+                    () = self.deadline_reached() => {}
                 }
-            };
-            let other_role = async {
-                while self.led_epoch() == led {
-                    server.changed().await.map_err(|_| Fault::Ended)?;
+            }
+            for action in actions {
+                match action {
+                    ElectionAction::SendPreVotes(voters) => {
+                        pre_votes.extend(voters.into_iter().map(|it| self.ask(it, false)));
+                    }
+                    ElectionAction::EndPreVote { timed_out } => {
+                        timed_out
+                            .into_iter()
+                            .for_each(|it| self.peers.record_silence(it));
+                        if !pre_votes.is_empty() {
+                            // On a distant link, only a connection that stays open is quick enough
+                            // for the next round.
+                            let rest = std::mem::take(&mut pre_votes).for_each(|_| ready(()));
+                            self.tasks.spawn_until_stopped("late-pre-votes", rest);
+                        }
+                    }
+                    ElectionAction::CancelPreVote => pre_votes.clear(),
+                    ElectionAction::Learn(promises) => {
+                        self.shared.voter_state.lock().learn(promises)
+                    }
+                    ElectionAction::StandForElection { epoch } => {
+                        info!(epoch, "this controller stands for election");
+                        self.raft.trigger().elect().await.map_err(consensus_fault)?;
+                    }
+                    ElectionAction::MarkCaughtUp => self.shared.voter_state.lock().caught_up()?,
+                    ElectionAction::SendHeartbeats => {
+                        let sent = self.raft.trigger().heartbeat().await;
+                        sent.map_err(consensus_fault)?;
+                    }
+                    ElectionAction::Resign {
+                        epoch,
+                        vote_for,
+                        cause,
+                    } => {
+                        self.resign(epoch, vote_for, cause).await?;
+                    }
+                    ElectionAction::ProbeLeader(leader) => probes.push(self.ask(leader, true)),
+                    ElectionAction::Warn(warning) => self.warn(warning),
                 }
-                Ok::<_, Fault>(())
-            };
-            tokio::select! {
-                biased;
-                changed = other_role => changed?,
-                _ = contacts.changed(), if led.is_none() => {}
-                ended = role => ended?,
             }
         }
     }
@@ -152,236 +146,105 @@ impl Elections {
 
     /// Makes this voter ask the others what it may have lost.
     pub(super) fn forget_leader(&self) {
-        self.contact.send_replace(None);
+        self.role().forget_leader();
+        self.event.notify_one();
     }
 
     /// Records a request of the current leader.
     pub(super) fn leader_seen(&self, leader: NodeId, connection: watch::Receiver<()>) {
-        let valid_until = clock::now() + self.shared.settings.timeouts.fetch;
-        *self.yields_until.lock() = clock::now();
-        self.contact.send_replace(Some(LeaderContact {
-            leader,
-            valid_until,
-            connection,
-        }));
+        let mut state = self.state.lock();
+        state.role.leader_seen(leader, clock::now());
+        state.connection = Some(connection);
+        self.event.notify_one();
     }
 
-    /// Gives the candidate that got this voter's vote the time to become leader.
     pub(super) fn vote_granted(&self) {
-        *self.yields_until.lock() = clock::now() + self.shared.settings.timeouts.election / 2;
+        self.role().vote_granted(clock::now());
     }
 
-    /// Responds to a pre-vote, which changes neither the epoch nor the vote of this voter.
+    /// Responds to a pre-vote.
     pub(super) fn respond(&self, request: &PreVoteRequest) -> PreVoteResponse {
-        let mut response = self.own_response();
-        let own = self.log_end();
-        let candidate = EpochAndOffset {
-            epoch: request.last_epoch,
-            offset: request.end_offset,
-        };
-        let state = self.shared.voter_state.lock();
-        let is_rebuilt = request.header.rebuilds > state.origin().rebuilds;
-        let is_given_up = state.is_given_up(request.header.log_origin());
-        let (may_elect, is_passive) = (state.may_elect(candidate), state.is_passive());
-        drop(state);
-        let replaces_leader = is_rebuilt && !response.is_catching_up;
-        let is_eligible =
-            (response.leader < 0 || replaces_leader) && candidate >= own && !is_given_up;
-        response.granted = is_eligible && may_elect;
-        let (sender, this_node) = (NodeId(request.candidate), self.shared.settings.node_id);
-        if is_eligible && (may_elect || is_passive) && (candidate > own || sender < this_node) {
-            let mut until = self.yields_until.lock();
-            *until = (*until).max(clock::now() + 4 * TURN);
-        }
-        // Only a voter that was missing can complete the responses that a passive one needs.
-        let is_due = match is_passive {
-            true => self.peers.activity(sender).is_unreachable,
-            false => candidate < own,
-        };
-        if is_due {
-            self.pre_vote_due.notify_waiters();
-        }
+        let facts = self.facts();
+        let response = self.role().respond(request, &facts, clock::now());
+        self.event.notify_one();
         response
     }
 
-    /// The response of this voter to its own pre-vote.
+    /// Responds to the probe of a follower.
     pub(super) fn own_response(&self) -> PreVoteResponse {
-        let settings = &self.shared.settings;
-        let leads = self.led_epoch().map(|_| settings.node_id);
-        let leader = leads.or_else(|| Some(self.live_contact()?.leader));
-        let (log_end, epoch) = (self.log_end(), self.epoch());
-        let state = self.shared.voter_state.lock();
-        PreVoteResponse {
-            granted: leader.is_none()
-                && state.may_elect(log_end)
-                && !state.is_given_up(state.origin()),
-            leader: leader.map_or(-1, |id| id.0),
-            end_offset: log_end.offset,
-            is_catching_up: state.is_catching_up(),
-            directory: settings.directory_id.0,
+        let facts = self.facts();
+        self.role().own_response(&facts, clock::now())
+    }
+
+    /// Locks the state machine, and first reports a closed connection: the pre-vote of a voter that
+    /// has lost the same leader may be served before [`Self::run`] wakes up.
+    fn role(&self) -> MappedMutexGuard<'_, VoterRole> {
+        let mut state = self.state.lock();
+        let closed = state.connection.take_if(|it| it.has_changed().is_err());
+        if closed.is_some() {
+            state.role.leader_disconnected();
+        }
+        MutexGuard::map(state, |state| &mut state.role)
+    }
+
+    async fn leader_disconnected(&self) {
+        let connection = self.state.lock().connection.clone();
+        match connection {
+            Some(mut connection) => while connection.changed().await.is_ok() {},
+            None => pending().await,
+        }
+    }
+
+    async fn deadline_reached(&self) {
+        let deadline = self.state.lock().role.deadline();
+        match deadline {
+            Some(deadline) => clock::sleep_until(deadline).await,
+            None => pending().await,
+        }
+    }
+
+    fn facts(&self) -> VoterFacts {
+        let (epoch, is_leader) = {
+            let server = self.raft.server_metrics();
+            let now = server.borrow();
+            (
+                epoch_of(now.vote.leader_id.term),
+                now.state == ServerState::Leader,
+            )
+        };
+        let others = self.shared.other_voters().into_iter().map(|id| {
+            let activity = self.peers.activity(id);
+            OtherVoter {
+                id,
+                last_response: activity.last_response,
+                is_unreachable: activity.is_unreachable,
+                cannot_reach_us_since: activity.cannot_reach_us_since,
+            }
+        });
+        let eligibility = self.shared.voter_state.lock().eligibility();
+        VoterFacts {
             epoch,
-            last_epoch: log_end.epoch,
-            knows_lost_promises: state.lost_promises().is_some_and(|it| it.is_proven),
-            was_formatted: settings.was_formatted,
+            is_leader,
+            log_end: self.log_end(),
+            eligibility,
+            others: others.collect(),
         }
     }
 
-    fn led_epoch(&self) -> Option<i32> {
-        let is_leader = self.raft.server_metrics().borrow().state == ServerState::Leader;
-        is_leader.then(|| self.epoch())
-    }
-
-    fn live_contact(&self) -> Option<LeaderContact> {
-        let contact = self.contact.borrow().clone();
-        contact.filter(|it| clock::now() < it.valid_until && it.connection.has_changed().is_ok())
-    }
-
-    /// Sends heartbeats until a majority of the voters has been silent, or has not reached this node,
-    /// for too long.
-    async fn lead(&self, epoch: i32) -> Result<(), Fault> {
-        self.shared.voter_state.lock().caught_up()?;
-        let timeout = self.shared.settings.timeouts.fetch;
-        let (began, patience) = (clock::now(), timeout * 3 / 2);
-        loop {
-            clock::sleep(timeout / HEARTBEATS_PER_TIMEOUT).await;
-            let others = self.shared.other_voters();
-            let responding = others.iter().filter(|voter| {
-                let last = self.peers.activity(**voter).last_response;
-                clock::now() < last.unwrap_or(began).max(began) + patience
-            });
-            if responding.count() < others.len().div_ceil(2) {
-                warn!(
-                    epoch,
-                    "the leader of the quorum resigns, because no majority of the controllers responds"
-                );
-                return self.resign(epoch).await;
-            }
-            let shut_out = others.iter().filter(|voter| {
-                let since = self.peers.activity(**voter).cannot_reach_us_since;
-                since.is_some_and(|since| clock::now() >= since.max(began) + patience)
-            });
-            if shut_out.count() > others.len().div_ceil(2) {
-                warn!(
-                    epoch,
-                    "the leader of the quorum resigns, because a majority of the controllers cannot \
-                     connect to it; compare its listeners with their controller.quorum.voters"
-                );
-                // The others notice the resignation after `timeout`, and then elect one of them.
-                *self.yields_until.lock() = clock::now() + 2 * timeout;
-                return self.resign(epoch).await;
-            }
-            self.raft
-                .trigger()
-                .heartbeat()
-                .await
-                .map_err(consensus_fault)?;
+    fn log_end(&self) -> EpochAndOffset {
+        let log = self.shared.log.lock();
+        EpochAndOffset {
+            epoch: log.last_epoch(),
+            offset: log.end_offset(),
         }
     }
 
-    /// openraft has no command to resign, but a leader steps down when it votes for another voter in
-    /// a later epoch. With a vote for itself, it would remain a leader that commits nothing.
-    async fn resign(&self, epoch: i32) -> Result<(), Fault> {
-        let Some(other) = self.shared.other_voters().pop() else {
-            return Ok(());
-        };
-        // This log id is newer than any entry, also one that is appended meanwhile.
-        let newest = log_id(epoch + 1, 0);
-        let vote = Vote::new(newest.leader_id.term, other.0);
-        let voted = self.raft.vote(VoteRequest::new(vote, Some(newest))).await;
-        voted.map(drop).map_err(consensus_fault)
-    }
-
-    /// Holds pre-votes and elections until it is cancelled.
-    async fn campaign(&self) -> Result<(), Fault> {
-        let (this_node, timeouts) = (self.shared.settings.node_id, self.shared.settings.timeouts);
-        if self.shared.voter_state.lock().is_passive() {
-            // The first election of a new cluster should find this voter ready.
-            self.pre_vote().await;
-        }
-        let earlier = self
-            .shared
-            .other_voters()
-            .into_iter()
-            .filter(|voter| *voter < this_node);
-        clock::sleep(TURN / 2 + earlier.map(|_| TURN).sum::<Duration>()).await;
-        let mut warning_due = clock::now() + timeouts.fetch;
-        let mut backoff = timeouts.retry_backoff;
-        loop {
-            let is_due = self.pre_vote_due.notified();
-            let tally = self.pre_vote().await;
-            let yields_until = *self.yields_until.lock();
-            if clock::now() < yields_until {
-                clock::sleep_until(yields_until).await;
-                continue;
-            }
-            if tally.is_won(&self.own_response()) {
-                info!(
-                    epoch = self.epoch() + 1,
-                    "this controller stands for election"
-                );
-                self.raft.trigger().elect().await.map_err(consensus_fault)?;
-                clock::sleep(with_jitter(timeouts.election)).await;
-                continue;
-            }
-            if warning_due <= clock::now() {
-                warning_due = clock::now() + WARNING_INTERVAL;
-                self.warn_of_missing_leader(tally.leader());
-            }
-            tokio::select! {
-                biased;
-                // The delay keeps voters from waking each other without a pause.
-                () = is_due => clock::sleep(TURN / 10).await,
-                () = clock::sleep(with_jitter(backoff)) => {}
-            }
-            backoff = (backoff * 2).min(timeouts.election_backoff_max);
-        }
-    }
-
-    async fn pre_vote(&self) -> PreVoteTally {
-        let (began, own) = (clock::now(), self.own_response());
-        let mut silent = self.shared.other_voters();
-        let mut tally = PreVoteTally::new(silent.len() + 1);
-        let requests = silent
-            .iter()
-            .map(|voter| self.request_pre_vote(*voter, false));
-        let mut responses: FuturesUnordered<_> = requests.collect();
-        let collect = async {
-            while !tally.is_won(&own)
-                && let Some((voter, response)) = responses.next().await
-            {
-                silent.retain(|id| *id != voter);
-                match response {
-                    Ok(response) => tally.add(response),
-                    Err(RequestError::Refused(_)) => tally.add_refusal(),
-                    Err(RequestError::Failed(_)) => {}
-                }
-            }
-        };
-        // A silent voter must not delay the next attempt, which the others may approve.
-        let limit = self.shared.settings.timeouts.election / 2;
-        if tokio::time::timeout(limit, collect).await.is_err() {
-            silent
-                .into_iter()
-                .for_each(|it| self.peers.record_silence(it));
-        }
-        if !responses.is_empty() {
-            // On a distant link, only a connection that stays open is quick enough for the next round.
-            let rest = responses.for_each(|_| std::future::ready(()));
-            self.tasks.spawn_until_stopped("late-pre-votes", rest);
-        }
-        if own.is_catching_up
-            && let Some(promises) = tally.lost_promises(&own, began >= self.old_votes_void_at)
-        {
-            self.learn(promises, &tally);
-        }
-        tally
-    }
-
-    fn request_pre_vote(
+    /// Sends a pre-vote, or a probe of the leader.
+    fn ask(
         &self,
         voter: NodeId,
         is_probe: bool,
-    ) -> impl Future<Output = (NodeId, Result<PreVoteResponse, RequestError>)> + use<> {
+    ) -> impl Future<Output = (NodeId, PreVoteAnswer)> + use<> {
         let (log_end, peers) = (self.log_end(), self.peers.clone());
         let request = VoterRequest::PreVote(PreVoteRequest {
             cluster_id: self.shared.settings.cluster_id.clone(),
@@ -397,72 +260,70 @@ impl Elections {
                 Ok(())
             };
             let response = peers.send(voter, request.encode(), 0, record_directory);
-            (voter, response.await)
+            let answer = match response.await {
+                Ok(response) => PreVoteAnswer::Response(response),
+                Err(RequestError::Refused(_)) => PreVoteAnswer::Refusal,
+                Err(RequestError::Failed(_)) => PreVoteAnswer::Failure,
+            };
+            (voter, answer)
         }
     }
 
-    fn learn(&self, promises: LostPromises, tally: &PreVoteTally) {
-        let is_empty = self.log_end().offset == 0;
-        let mut state = self.shared.voter_state.lock();
-        let was_passive = state.is_passive();
-        state.learn(promises);
-        if !was_passive || !is_empty || promises.log_end.offset == 0 {
-            return;
-        }
-        let dir = self.shared.dir.display();
-        warn!(
-            %dir,
-            "the metadata log is empty, but the cluster is not new; this controller copies the log from the leader"
-        );
-        if !tally.has_reliable_majority() {
-            warn!(
-                "no majority of the controllers has an intact metadata log, so the cluster continues \
-                 with the newest remaining one; changes that only lost disks had are missing"
-            );
-        }
+    /// openraft has no command to resign, but a leader steps down when it votes for another voter in
+    /// a later epoch. With a vote for itself, it would remain a leader that commits nothing.
+    async fn resign(
+        &self,
+        epoch: i32,
+        other: NodeId,
+        cause: ResignationCause,
+    ) -> Result<(), Fault> {
+        let cause = match cause {
+            ResignationCause::NoMajorityResponds => "no majority of the controllers responds",
+            ResignationCause::MajorityCannotConnect => {
+                "a majority of the controllers cannot connect to it; compare its listeners with \
+                 their controller.quorum.voters"
+            }
+        };
+        warn!(epoch, "the leader of the quorum resigns, because {cause}");
+        // This log id is newer than any entry, also one that is appended meanwhile.
+        let newest = log_id(epoch + 1, 0);
+        let vote = Vote::new(newest.leader_id.term, other.0);
+        let voted = self.raft.vote(VoteRequest::new(vote, Some(newest))).await;
+        voted.map(drop).map_err(consensus_fault)
     }
 
-    fn log_end(&self) -> EpochAndOffset {
-        let log = self.shared.log.lock();
-        EpochAndOffset {
-            epoch: log.last_epoch(),
-            offset: log.end_offset(),
-        }
-    }
-
-    fn warn_of_missing_leader(&self, leader_of_others: Option<i32>) {
+    fn warn(&self, warning: ElectionWarning) {
         let this_node = self.shared.settings.node_id;
         let failures = self.shared.other_voters().into_iter().filter_map(|voter| {
             let failure = self.peers.activity(voter).failure?;
             Some(format!("; {}: {failure}", self.peers.describe(voter)))
         });
         let failures: String = failures.collect();
-        let is_passive = self.shared.voter_state.lock().is_passive();
-        match leader_of_others {
-            None if is_passive => warn!("{PASSIVE}{failures}"),
-            Some(leader) if is_passive => warn!(
+        match warning {
+            ElectionWarning::Passive { leader: None } => warn!("{PASSIVE}{failures}"),
+            ElectionWarning::Passive {
+                leader: Some(leader),
+            } => warn!(
                 "{PASSIVE}{failures}; controller {leader} leads the quorum, so check also whether \
                  another process uses node.id={this_node}"
             ),
-            Some(leader) => warn!(
+            ElectionWarning::LeaderIsSilent(leader) => warn!(
                 "controller {leader} leads the quorum, but its requests do not arrive here: either it \
                  cannot reach this node, or another process uses node.id={this_node}, or this node \
                  has logged why it refuses them"
             ),
-            None => warn!(
+            ElectionWarning::NoLeader => warn!(
                 "the quorum has no leader: an election needs a majority of the controllers, not \
                  counting those whose disk is empty{failures}"
             ),
-        }
-    }
-}
-
-impl LeaderContact {
-    async fn ended(mut self) {
-        tokio::select! {
-            biased;
-            _ = self.connection.changed() => {}
-            () = clock::sleep_until(self.valid_until) => {}
+            ElectionWarning::ClusterIsNotNew => warn!(
+                dir = %self.shared.dir.display(),
+                "the metadata log is empty, but the cluster is not new; this controller copies the log from the leader"
+            ),
+            ElectionWarning::NoIntactMajority => warn!(
+                "no majority of the controllers has an intact metadata log, so the cluster continues \
+                 with the newest remaining one; changes that only lost disks had are missing"
+            ),
         }
     }
 }

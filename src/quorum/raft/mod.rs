@@ -7,7 +7,7 @@
 //! - `runtime`: openraft's async runtime
 //! - `journal`: proposes the appends of the controller
 //! - `voter_requests`: checks and executes the requests of other voters
-//! - `elections`: holds elections, sends heartbeats and resigns
+//! - `elections`: performs the actions of `election/`
 //! - `conversions`: between the messages of voters and openraft's types
 //! - `errors`: between faults and openraft's errors
 //! - `voter`: starts openraft and these parts, and publishes the leader

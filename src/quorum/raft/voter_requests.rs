@@ -115,7 +115,7 @@ impl VoterRequests<'_> {
             return Err(RejectedRequest::Origin);
         }
         // An empty voter knows no origin, and needs the responses to its pre-votes.
-        if state.is_given_up(origin) && !matches!(request, VoterRequest::PreVote(_)) {
+        if state.eligibility().is_given_up(origin) && !matches!(request, VoterRequest::PreVote(_)) {
             return Err(RejectedRequest::Rebuilt);
         }
         Ok(state.origin_seen(origin)?)
@@ -153,11 +153,13 @@ impl VoterRequests<'_> {
     /// Returns the epoch that makes a leader obsolete although openraft does not know it: this voter
     /// may have voted in it before it lost its disk.
     fn check_leader(&self, vote: &VoteState) -> Result<Option<Vote<i32>>, RejectedRequest> {
-        let state = self.shared.voter_state.lock();
-        if state.is_passive() {
+        let eligibility = self.shared.voter_state.lock().eligibility();
+        if eligibility.is_passive() {
             return Err(RejectedRequest::Passive);
         }
-        let epoch = state.lost_promises().map_or(0, |promises| promises.epoch);
+        let epoch = eligibility
+            .lost_promises
+            .map_or(0, |promises| promises.epoch);
         let newer = VoteState {
             epoch,
             ..VoteState::default()
@@ -338,13 +340,13 @@ impl VoterRequests<'_> {
             epoch: request.last.epoch.max(0),
             offset: request.last.end_offset.max(0),
         };
-        let state = self.shared.voter_state.lock();
-        if state.is_passive() {
+        let eligibility = self.shared.voter_state.lock().eligibility();
+        if eligibility.is_passive() {
             return Err(RejectedRequest::Passive);
         }
-        let promises = state.lost_promises();
+        let promises = eligibility.lost_promises;
         let may_have_voted = promises.is_some_and(|it| request.vote.epoch <= it.epoch);
-        match state.may_elect(candidate) && !may_have_voted {
+        match eligibility.may_elect(candidate) && !may_have_voted {
             true => Ok(()),
             false => Err(RejectedRequest::Candidate),
         }

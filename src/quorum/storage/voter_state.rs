@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::eligibility::{EpochAndOffset, LostPromises};
+use super::eligibility::{Eligibility, LostPromises};
 use super::log::MetadataLog;
 use super::origin::LogOrigin;
 use super::state_files::{QuorumState, read_json_file};
@@ -123,28 +123,18 @@ impl VoterState {
         self.stored.is_catching_up
     }
 
-    pub(crate) fn lost_promises(&self) -> Option<LostPromises> {
-        self.lost_promises
-    }
-
-    /// Whether this voter must first get responses from the others before it takes part.
-    pub(crate) fn is_passive(&self) -> bool {
-        self.is_catching_up() && self.lost_promises.is_none()
+    pub(crate) fn eligibility(&self) -> Eligibility {
+        Eligibility {
+            is_catching_up: self.stored.is_catching_up,
+            lost_promises: self.lost_promises,
+            origin: self.stored.origin,
+            newest_rebuild: self.stored.newest_rebuild,
+        }
     }
 
     /// The offset before which the log is known to be committed, also from before a restart.
     pub(crate) fn committed_offset(&self) -> i64 {
         self.committed_offset
-    }
-
-    /// Whether a candidate with this log has every record that this voter may have lost.
-    pub(crate) fn may_elect(&self, candidate: EpochAndOffset) -> bool {
-        !self.is_passive() && self.lost_promises.is_none_or(|it| candidate >= it.log_end)
-    }
-
-    /// Whether a rebuild has replaced the logs with this origin.
-    pub(crate) fn is_given_up(&self, origin: LogOrigin) -> bool {
-        origin.rebuilds < self.stored.newest_rebuild
     }
 
     /// Records the origin of another voter's log.

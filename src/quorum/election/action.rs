@@ -1,0 +1,56 @@
+//! What the elections ask their driver to do.
+
+use crate::base::NodeId;
+use crate::quorum::storage::eligibility::LostPromises;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ElectionAction {
+    /// Sends a pre-vote to each of these voters, and reports the results with `pre_vote_answered`.
+    SendPreVotes(Vec<NodeId>),
+    /// Lets the open requests of the pre-vote finish without reporting their results. The voters in
+    /// `timed_out` count as unreachable.
+    EndPreVote {
+        timed_out: Vec<NodeId>,
+    },
+    /// Drops the open requests of the pre-vote, if there are any.
+    CancelPreVote,
+    /// Records what this voter may have promised before it lost its log.
+    Learn(LostPromises),
+    /// Starts the election of this epoch.
+    StandForElection {
+        epoch: i32,
+    },
+    /// Records that the log has every committed record, as that of an elected leader has.
+    MarkCaughtUp,
+    SendHeartbeats,
+    /// Ends the leadership of `epoch` by a vote for another voter.
+    Resign {
+        epoch: i32,
+        vote_for: NodeId,
+        cause: ResignationCause,
+    },
+    /// Checks that this node can connect to its leader, and reports the result with `probe_ended`.
+    ProbeLeader(NodeId),
+    Warn(ElectionWarning),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ResignationCause {
+    NoMajorityResponds,
+    MajorityCannotConnect,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ElectionWarning {
+    /// This voter still needs responses before it takes part. The others may have a leader.
+    Passive {
+        leader: Option<NodeId>,
+    },
+    /// The others have this leader, but none of its requests arrives.
+    LeaderIsSilent(NodeId),
+    NoLeader,
+    /// The log of this voter is empty, and that of another one is not.
+    ClusterIsNotNew,
+    /// Committed records may be gone, because too many voters have lost their logs.
+    NoIntactMajority,
+}

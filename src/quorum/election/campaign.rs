@@ -1,0 +1,232 @@
+//! The pre-votes and elections of a voter without a leader. The first move that applies is taken.
+//!
+//! | step | when | action | next step |
+//! |---|---|---|---|
+//! | `Start` | the voter is passive | pre-vote | `Asking` |
+//! | `Start` | | | `Pausing` for the turn of this voter |
+//! | `Pausing` | its time is over | pre-vote | `Asking` |
+//! | `Asking` | won, all have answered, or half an election timeout is over | learn | `Counted` |
+//! | `Counted` | the pre-vote came before the turn | | `Pausing` for the turn of this voter |
+//! | `Counted` | the voter yields to another one | | `Pausing` as long as it yields |
+//! | `Counted` | won | stand for election | `Pausing` for about an election timeout |
+//! | `Counted` | lost | warn, if that is due | `BackingOff` |
+//! | `BackingOff` | another voter has hurried this one | | `Pausing` for a moment |
+//! | `BackingOff` | its time is over | pre-vote | `Asking` |
+
+use std::time::{Duration, Instant};
+
+use super::action::{ElectionAction, ElectionWarning};
+use super::facts::VoterFacts;
+use super::pre_vote::{PreVoteAnswer, PreVoteTally};
+use crate::base::{Backoff, NodeId};
+use crate::quorum::rpc::wire::PreVoteResponse;
+use crate::quorum::settings::Timeouts;
+
+/// The time between the first pre-votes of two voters that lose their leader at the same moment.
+pub(super) const TURN: Duration = Duration::from_millis(20);
+/// How often a voter without a leader repeats its warning.
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Turns an average delay into the actual one, so that voters do not retry at the same time.
+pub(crate) type Jitter = fn(Duration) -> Duration;
+
+/// The time from the loss of a leader to the next one.
+#[derive(Debug)]
+pub(super) struct Campaign {
+    node: NodeId,
+    timeouts: Timeouts,
+    step: CampaignStep,
+    backoff: Backoff,
+    /// `None` until the turn of this voter has come.
+    warning_due: Option<Instant>,
+    /// Whether the back-off after the latest pre-vote is cut short.
+    is_hurried: bool,
+}
+
+#[derive(Debug)]
+enum CampaignStep {
+    Start,
+    Pausing(Instant),
+    Asking(OpenPreVote),
+    /// The decision is a step of its own, because it needs the facts after `Learn`.
+    Counted(PreVoteTally),
+    BackingOff(Instant),
+}
+
+#[derive(Debug)]
+struct OpenPreVote {
+    began: Instant,
+    /// A silent voter must not delay the next attempt, which the others may approve.
+    deadline: Instant,
+    /// The response of this voter when the pre-vote began.
+    own: PreVoteResponse,
+    silent: Vec<NodeId>,
+    tally: PreVoteTally,
+}
+
+/// What a campaign reads at each step.
+pub(super) struct CampaignInputs<'a> {
+    pub(super) facts: &'a VoterFacts,
+    /// The response of this voter to its own pre-vote.
+    pub(super) own: PreVoteResponse,
+    pub(super) yields_until: Instant,
+    pub(super) old_votes_void_at: Instant,
+    pub(super) jitter: Jitter,
+    pub(super) now: Instant,
+}
+
+impl Campaign {
+    pub(super) fn new(node: NodeId, timeouts: Timeouts) -> Self {
+        Self {
+            node,
+            timeouts,
+            step: CampaignStep::Start,
+            backoff: Backoff::doubling(timeouts.retry_backoff),
+            warning_due: None,
+            is_hurried: false,
+        }
+    }
+
+    /// The time at which the current step ends; `None` if it does not wait.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        match &self.step {
+            CampaignStep::Start | CampaignStep::Counted(_) => None,
+            CampaignStep::Pausing(until) | CampaignStep::BackingOff(until) => Some(*until),
+            CampaignStep::Asking(open) => Some(open.deadline),
+        }
+    }
+
+    /// Cuts the back-off short, because the next pre-vote has better chances than the latest one.
+    pub(super) fn hurry(&mut self) {
+        self.is_hurried = true;
+    }
+
+    pub(super) fn count(&mut self, voter: NodeId, answer: PreVoteAnswer) {
+        if let CampaignStep::Asking(open) = &mut self.step
+            && !open.is_complete()
+        {
+            open.silent.retain(|id| *id != voter);
+            match answer {
+                PreVoteAnswer::Response(response) => open.tally.add(response),
+                PreVoteAnswer::Refusal => open.tally.add_refusal(),
+                PreVoteAnswer::Failure => {}
+            }
+        }
+    }
+
+    /// Takes the moves that are due, up to the first one with actions.
+    pub(super) fn advance(&mut self, inputs: &CampaignInputs<'_>) -> Vec<ElectionAction> {
+        let (now, mut actions) = (inputs.now, Vec::new());
+        while actions.is_empty() {
+            self.step = match std::mem::replace(&mut self.step, CampaignStep::Start) {
+                // The first election of a new cluster should find this voter ready.
+                CampaignStep::Start if inputs.facts.eligibility.is_passive() => {
+                    self.ask(inputs, &mut actions)
+                }
+                CampaignStep::Start => self.wait_for_turn(inputs),
+                CampaignStep::Asking(open) if open.is_complete() || now >= open.deadline => {
+                    open.end(inputs, &mut actions)
+                }
+                CampaignStep::Counted(tally) => self.decide(&tally, inputs, &mut actions),
+                // The pause keeps voters from hurrying each other without end.
+                CampaignStep::BackingOff(_) if self.is_hurried => {
+                    CampaignStep::Pausing(now + TURN / 10)
+                }
+                CampaignStep::Pausing(until) | CampaignStep::BackingOff(until) if now >= until => {
+                    self.warning_due.get_or_insert(now + self.timeouts.fetch);
+                    self.ask(inputs, &mut actions)
+                }
+                waiting @ (CampaignStep::Pausing(_)
+                | CampaignStep::Asking(_)
+                | CampaignStep::BackingOff(_)) => {
+                    self.step = waiting;
+                    break;
+                }
+            };
+        }
+        actions
+    }
+
+    fn wait_for_turn(&self, inputs: &CampaignInputs<'_>) -> CampaignStep {
+        let earlier = inputs.facts.others.iter().filter(|it| it.id < self.node);
+        CampaignStep::Pausing(inputs.now + TURN / 2 + earlier.map(|_| TURN).sum::<Duration>())
+    }
+
+    fn ask(
+        &mut self,
+        inputs: &CampaignInputs<'_>,
+        actions: &mut Vec<ElectionAction>,
+    ) -> CampaignStep {
+        self.is_hurried = false;
+        let silent: Vec<_> = inputs.facts.others.iter().map(|it| it.id).collect();
+        actions.push(ElectionAction::SendPreVotes(silent.clone()));
+        CampaignStep::Asking(OpenPreVote {
+            began: inputs.now,
+            deadline: inputs.now + self.timeouts.election / 2,
+            own: inputs.own.clone(),
+            tally: PreVoteTally::new(silent.len() + 1),
+            silent,
+        })
+    }
+
+    fn decide(
+        &mut self,
+        tally: &PreVoteTally,
+        inputs: &CampaignInputs<'_>,
+        actions: &mut Vec<ElectionAction>,
+    ) -> CampaignStep {
+        let CampaignInputs {
+            facts, jitter, now, ..
+        } = *inputs;
+        let Some(warning_due) = self.warning_due else {
+            return self.wait_for_turn(inputs);
+        };
+        if now < inputs.yields_until {
+            return CampaignStep::Pausing(inputs.yields_until);
+        }
+        if tally.is_won(&inputs.own) {
+            let epoch = facts.epoch + 1;
+            actions.push(ElectionAction::StandForElection { epoch });
+            return CampaignStep::Pausing(now + jitter(self.timeouts.election));
+        }
+        if warning_due <= now {
+            self.warning_due = Some(now + WARNING_INTERVAL);
+            actions.push(ElectionAction::Warn(match tally.leader().map(NodeId) {
+                leader if facts.eligibility.is_passive() => ElectionWarning::Passive { leader },
+                Some(leader) => ElectionWarning::LeaderIsSilent(leader),
+                None => ElectionWarning::NoLeader,
+            }));
+        }
+        let delay = self.backoff.next_delay(self.timeouts.election_backoff_max);
+        CampaignStep::BackingOff(now + jitter(delay))
+    }
+}
+
+impl OpenPreVote {
+    fn is_complete(&self) -> bool {
+        self.silent.is_empty() || self.tally.is_won(&self.own)
+    }
+
+    fn end(self, inputs: &CampaignInputs<'_>, actions: &mut Vec<ElectionAction>) -> CampaignStep {
+        let timed_out = match self.is_complete() {
+            true => Vec::new(),
+            false => self.silent,
+        };
+        actions.push(ElectionAction::EndPreVote { timed_out });
+        let are_old_votes_void = self.began >= inputs.old_votes_void_at;
+        if self.own.is_catching_up
+            && let Some(promises) = self.tally.lost_promises(&self.own, are_old_votes_void)
+        {
+            actions.push(ElectionAction::Learn(promises));
+            let facts = inputs.facts;
+            let is_empty = facts.log_end.offset == 0;
+            if facts.eligibility.is_passive() && is_empty && promises.log_end.offset != 0 {
+                actions.push(ElectionAction::Warn(ElectionWarning::ClusterIsNotNew));
+                if !self.tally.has_reliable_majority() {
+                    actions.push(ElectionAction::Warn(ElectionWarning::NoIntactMajority));
+                }
+            }
+        }
+        CampaignStep::Counted(self.tally)
+    }
+}

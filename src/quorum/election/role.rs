@@ -1,0 +1,269 @@
+//! The role of a voter, and its responses to pre-votes. A state machine without I/O.
+//!
+//! ```text
+//!            the leader is silent, or its connection closes           elected
+//! Following ───────────────────────────────────────────────> Campaigning ────────> Leading
+//!    ^ ^          a request of a leader arrives                │     ^   resigns     │ │
+//!    │ └───────────────────────────────────────────────────────┘     └───────────────┘ │
+//!    └─────────────────────────────────────────────────────────────────────────────────┘
+//!                            a request of a later leader arrives
+//! ```
+//!
+//! A voter that is in contact with a leader refuses pre-votes, so a returning voter causes no
+//! election. A voter that may have lost records learns from its pre-votes when it may take part.
+//! A voter also probes the address of its leader, which must be open to brokers.
+//!
+//! Events only record what has happened. After each of them, after each change of the epoch or the
+//! leader, and at [`VoterRole::deadline`], the driver calls [`VoterRole::advance`].
+
+use std::time::Instant;
+
+use super::action::{ElectionAction, ResignationCause};
+use super::campaign::{Campaign, CampaignInputs, Jitter, TURN};
+use super::facts::VoterFacts;
+use super::leading::{HEARTBEATS_PER_TIMEOUT, LeaderTimers};
+use super::pre_vote::PreVoteAnswer;
+use crate::base::{NodeId, Uuid};
+use crate::quorum::rpc::wire::{PreVoteRequest, PreVoteResponse};
+use crate::quorum::settings::{Settings, Timeouts};
+use crate::quorum::storage::eligibility::EpochAndOffset;
+
+/// The election state of this voter.
+#[derive(Debug)]
+pub(crate) struct VoterRole {
+    node: NodeId,
+    directory: Uuid,
+    was_formatted: bool,
+    timeouts: Timeouts,
+    state: RoleState,
+    contact: Option<LeaderContact>,
+    /// Whether a leader was seen or forgotten since the last move, which ends a campaign.
+    has_contact_changed: bool,
+    /// Until then, this voter leaves the election to a candidate that it has approved.
+    yields_until: Instant,
+    /// From then on, the requests that an earlier process of this voter has answered have timed out.
+    old_votes_void_at: Instant,
+    /// `None` while a probe of the leader is under way.
+    probe_due: Option<Instant>,
+}
+
+#[derive(Debug)]
+enum RoleState {
+    /// Before the first move, and after a resignation.
+    Undecided,
+    Following {
+        until: Instant,
+    },
+    Campaigning(Box<Campaign>),
+    Leading(LeaderTimers),
+}
+
+/// The last request of a leader.
+#[derive(Clone, Copy, Debug)]
+struct LeaderContact {
+    leader: NodeId,
+    valid_until: Instant,
+}
+
+impl VoterRole {
+    pub(crate) fn new(settings: &Settings, now: Instant) -> Self {
+        Self {
+            node: settings.node_id,
+            directory: settings.directory_id.0,
+            was_formatted: settings.was_formatted,
+            timeouts: settings.timeouts,
+            state: RoleState::Undecided,
+            contact: None,
+            has_contact_changed: false,
+            yields_until: now,
+            old_votes_void_at: now + settings.timeouts.request,
+            probe_due: Some(now),
+        }
+    }
+
+    /// Records a request of the current leader.
+    pub(crate) fn leader_seen(&mut self, leader: NodeId, now: Instant) {
+        let valid_until = now + self.timeouts.fetch;
+        self.contact = Some(LeaderContact {
+            leader,
+            valid_until,
+        });
+        self.has_contact_changed = true;
+        self.yields_until = now;
+    }
+
+    /// Records that the connection of the leader's last request has closed.
+    pub(crate) fn leader_disconnected(&mut self) {
+        self.contact = None;
+    }
+
+    /// Starts a new campaign, in which this voter asks the others what it may have lost.
+    pub(crate) fn forget_leader(&mut self) {
+        self.contact = None;
+        self.has_contact_changed = true;
+    }
+
+    /// Gives the candidate that got this voter's vote the time to become leader.
+    pub(crate) fn vote_granted(&mut self, now: Instant) {
+        self.yields_until = now + self.timeouts.election / 2;
+    }
+
+    /// Records the result of one request of [`ElectionAction::SendPreVotes`].
+    pub(crate) fn pre_vote_answered(&mut self, voter: NodeId, answer: PreVoteAnswer) {
+        if let RoleState::Campaigning(campaign) = &mut self.state {
+            campaign.count(voter, answer);
+        }
+    }
+
+    /// Records the result of [`ElectionAction::ProbeLeader`].
+    pub(crate) fn probe_ended(&mut self, has_reached: bool, now: Instant) {
+        let timeout = self.timeouts.fetch;
+        let retry_delay = timeout / HEARTBEATS_PER_TIMEOUT;
+        self.probe_due = Some(now + if has_reached { timeout } else { retry_delay });
+    }
+
+    /// Responds to a pre-vote, which changes neither the epoch nor the vote of this voter.
+    pub(crate) fn respond(
+        &mut self,
+        request: &PreVoteRequest,
+        facts: &VoterFacts,
+        now: Instant,
+    ) -> PreVoteResponse {
+        let mut response = self.own_response(facts, now);
+        let (own, eligibility) = (facts.log_end, facts.eligibility);
+        let sender = NodeId(request.candidate);
+        let candidate = EpochAndOffset {
+            epoch: request.last_epoch,
+            offset: request.end_offset,
+        };
+        let is_rebuilt = request.header.rebuilds > eligibility.origin.rebuilds;
+        let is_given_up = eligibility.is_given_up(request.header.log_origin());
+        let (may_elect, is_passive) = (eligibility.may_elect(candidate), eligibility.is_passive());
+        let replaces_leader = is_rebuilt && !eligibility.is_catching_up;
+        let is_eligible =
+            (response.leader < 0 || replaces_leader) && candidate >= own && !is_given_up;
+        response.granted = is_eligible && may_elect;
+        if is_eligible && (may_elect || is_passive) && (candidate > own || sender < self.node) {
+            self.yields_until = self.yields_until.max(now + 4 * TURN);
+        }
+        // Only a voter that was missing can complete the responses that a passive one needs.
+        let is_due = match is_passive {
+            true => facts.is_unreachable(sender),
+            false => candidate < own,
+        };
+        if is_due && let RoleState::Campaigning(campaign) = &mut self.state {
+            campaign.hurry();
+        }
+        response
+    }
+
+    /// The response of this voter to its own pre-vote, and to the probe of a follower.
+    pub(crate) fn own_response(&self, facts: &VoterFacts, now: Instant) -> PreVoteResponse {
+        let leads = facts.is_leader.then_some(self.node);
+        let leader = leads.or_else(|| Some(self.live_contact(now)?.leader));
+        let (log_end, eligibility) = (facts.log_end, facts.eligibility);
+        PreVoteResponse {
+            granted: leader.is_none()
+                && eligibility.may_elect(log_end)
+                && !eligibility.is_given_up(eligibility.origin),
+            leader: leader.map_or(-1, |id| id.0),
+            end_offset: log_end.offset,
+            is_catching_up: eligibility.is_catching_up,
+            directory: self.directory,
+            epoch: facts.epoch,
+            last_epoch: log_end.epoch,
+            knows_lost_promises: eligibility.lost_promises.is_some_and(|it| it.is_proven),
+            was_formatted: self.was_formatted,
+        }
+    }
+
+    /// Takes the next moves that are due. Actions change the facts, so the driver performs them and
+    /// calls this again, until it returns none.
+    #[must_use]
+    pub(crate) fn advance(
+        &mut self,
+        facts: &VoterFacts,
+        jitter: Jitter,
+        now: Instant,
+    ) -> Vec<ElectionAction> {
+        let mut actions = self.choose_role(facts, now);
+        let inputs = CampaignInputs {
+            facts,
+            own: self.own_response(facts, now),
+            yields_until: self.yields_until,
+            old_votes_void_at: self.old_votes_void_at,
+            jitter,
+            now,
+        };
+        match &mut self.state {
+            RoleState::Undecided | RoleState::Following { .. } => {}
+            RoleState::Campaigning(campaign) => actions.extend(campaign.advance(&inputs)),
+            RoleState::Leading(timers) => actions.extend(timers.advance(&facts.others, now)),
+        }
+        if let Some(ElectionAction::Resign { cause, .. }) = actions.last() {
+            self.resign(*cause, now);
+        }
+        actions.extend(self.probe(now));
+        actions
+    }
+
+    /// The time of the next move that needs no event, after [`Self::advance`] has returned nothing.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        let of_role = match &self.state {
+            RoleState::Undecided => None,
+            RoleState::Following { until } => Some(*until),
+            RoleState::Campaigning(campaign) => campaign.deadline(),
+            RoleState::Leading(timers) => Some(timers.heartbeat_due),
+        };
+        of_role.into_iter().chain(self.probe_due).min()
+    }
+
+    fn choose_role(&mut self, facts: &VoterFacts, now: Instant) -> Vec<ElectionAction> {
+        let has_contact_changed = std::mem::take(&mut self.has_contact_changed);
+        let next = match (facts.led_epoch(), self.live_contact(now), &self.state) {
+            (Some(epoch), _, RoleState::Leading(timers)) if timers.epoch == epoch => {
+                return Vec::new();
+            }
+            (Some(epoch), _, _) => {
+                RoleState::Leading(LeaderTimers::start(epoch, self.timeouts.fetch, now))
+            }
+            (None, Some(contact), _) => RoleState::Following {
+                until: contact.valid_until,
+            },
+            (None, None, RoleState::Campaigning(_)) if !has_contact_changed => return Vec::new(),
+            (None, None, _) => {
+                RoleState::Campaigning(Box::new(Campaign::new(self.node, self.timeouts)))
+            }
+        };
+        let mut actions = Vec::new();
+        if matches!(self.state, RoleState::Campaigning(_)) {
+            actions.push(ElectionAction::CancelPreVote);
+        }
+        if matches!(next, RoleState::Leading(_)) {
+            actions.push(ElectionAction::MarkCaughtUp);
+        }
+        self.state = next;
+        actions
+    }
+
+    fn resign(&mut self, cause: ResignationCause, now: Instant) {
+        self.state = RoleState::Undecided;
+        if cause == ResignationCause::MajorityCannotConnect {
+            // The others notice the resignation after the fetch timeout, and then elect one of them.
+            self.yields_until = now + 2 * self.timeouts.fetch;
+        }
+    }
+
+    fn probe(&mut self, now: Instant) -> Option<ElectionAction> {
+        self.probe_due.take_if(|due| *due <= now)?;
+        let Some(contact) = self.live_contact(now) else {
+            self.probe_ended(false, now);
+            return None;
+        };
+        Some(ElectionAction::ProbeLeader(contact.leader))
+    }
+
+    fn live_contact(&self, now: Instant) -> Option<LeaderContact> {
+        self.contact.filter(|contact| now < contact.valid_until)
+    }
+}
