@@ -7,9 +7,9 @@
 //! | `Pausing` | its time is over | pre-vote | `Asking` |
 //! | `Asking` | won, all have answered, or half an election timeout is over | learn | `Counted` |
 //! | `Counted` | the pre-vote came before the turn | | `Pausing` for the turn of this voter |
-//! | `Counted` | the voter yields to another one | | `Pausing` as long as it yields |
+//! | `Counted` | won, but the voter yields to another one | | `Pausing` as long as it yields |
 //! | `Counted` | won | stand for election | `Pausing` for about an election timeout |
-//! | `Counted` | lost | warn, if that is due | `BackingOff` |
+//! | `Counted` | lost | warn, if that is due | `BackingOff`, or `Pausing` if it yields for longer |
 //! | `BackingOff` | another voter has hurried this one | | `Pausing` for a moment |
 //! | `BackingOff` | its time is over | pre-vote | `Asking` |
 
@@ -181,10 +181,10 @@ impl Campaign {
         let Some(warning_due) = self.warning_due else {
             return self.wait_for_turn(inputs);
         };
-        if now < inputs.yields_until {
-            return CampaignStep::Pausing(inputs.yields_until);
-        }
         if tally.is_won(&inputs.own) {
+            if now < inputs.yields_until {
+                return CampaignStep::Pausing(inputs.yields_until);
+            }
             let epoch = facts.epoch + 1;
             actions.push(ElectionAction::StandForElection { epoch });
             return CampaignStep::Pausing(now + jitter(self.timeouts.election));
@@ -198,7 +198,12 @@ impl Campaign {
             }));
         }
         let delay = self.backoff.next_delay(self.timeouts.election_backoff_max);
-        CampaignStep::BackingOff(now + jitter(delay))
+        // The back-off also grows while this voter yields. Each of its pre-votes hurries a voter with
+        // a newer log, whose next pre-vote makes it yield again.
+        match now + jitter(delay) {
+            until if until < inputs.yields_until => CampaignStep::Pausing(inputs.yields_until),
+            until => CampaignStep::BackingOff(until),
+        }
     }
 }
 

@@ -384,6 +384,20 @@ fn a_voter_without_a_leader_warns_after_the_fetch_timeout_and_then_rarely() {
 }
 
 #[test]
+fn a_voter_that_keeps_yielding_still_backs_off_and_warns() {
+    let mut voter = one_of_three(2);
+    voter.asks();
+    let mut lose = || {
+        assert!(voter.grants(3, NEWER));
+        (voter.receives([Failure, no()]), voter.asks())
+    };
+    for delay in [80, 80, 80, 160, 320, 640, 1000] {
+        assert_eq!(lose(), (vec![ENDED], delay));
+    }
+    assert_eq!(lose(), (vec![ENDED, Warn(ElectionWarning::NoLeader)], 1000));
+}
+
+#[test]
 fn a_passive_voter_asks_before_its_turn_and_neither_grants_nor_stands() {
     let mut voter = one_of_three(3).with_empty_disk();
     assert_eq!(voter.asks(), 0);
