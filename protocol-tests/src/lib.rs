@@ -27,6 +27,7 @@ pub mod ports;
 pub mod probes;
 pub mod process;
 pub mod random;
+pub mod recording;
 pub mod recording_proxy;
 pub mod replicas;
 pub mod runner;
@@ -39,6 +40,7 @@ pub mod tool_steps;
 pub mod tools;
 pub mod topics;
 pub mod transactions;
+pub mod transcript;
 pub mod wait;
 pub mod wire;
 
