@@ -128,6 +128,7 @@ def reader():
             "enable.auto.commit": False,
             "enable.partition.eof": True,
             "isolation.level": "read_committed",
+            "fetch.wait.max.ms": 20,
         }
     )
 

@@ -6,6 +6,7 @@ import gzip
 import json
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka import (
     OFFSET_BEGINNING,
@@ -150,9 +151,15 @@ def check(expected):
     latest = offsets(admin, all_partitions, OffsetSpec.latest())
     stable = offsets(admin, all_partitions, OffsetSpec.latest(), IsolationLevel.READ_COMMITTED)
     newest = offsets(admin, all_partitions, OffsetSpec.max_timestamp())
-    for name, topic in topics.items():
-        for partition in topic["partitions"]:
-            check_partition(name, partition, earliest, latest, stable, newest)
+    # Each new consumer mostly waits, so several read at a time.
+    with ThreadPoolExecutor(8) as pool:
+        checks = [
+            pool.submit(check_partition, name, partition, earliest, latest, stable, newest)
+            for name, topic in topics.items()
+            for partition in topic["partitions"]
+        ]
+    for done in checks:
+        done.result()
     if APPENDED:
         check_appended("made-here", 0, read("made-here", 0, "read_uncommitted"), 0)
     check_groups(admin)
