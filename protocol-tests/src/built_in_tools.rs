@@ -6,51 +6,71 @@ use std::process::Command;
 use crate::Broker;
 use crate::broker::{binary, without_kafka_variables};
 use crate::process::run;
-use crate::stock::{ToolCall, ToolOutput, assert_no_differences, describe_differences, run_steps};
+use crate::recording::Recording;
+use crate::stock::{StockTools, ToolCall, ToolOutput, fill_in};
+use crate::tool_comparison::tools_key;
 use crate::tools::LIMIT;
+use crate::transcript::Transcript;
 
-/// Runs the steps with Kafka's tools against one new broker and with the sub-commands against
-/// another. Fails if the exit code or the output of a step differs after `normalize`.
+/// Runs the steps with the sub-commands against a new broker, which need not run. Fails if Kafka's
+/// tools have another exit code or output for another new broker, after `normalize`.
 ///
-/// Log records and help texts are not compared.
+/// Log records and help texts are not compared. What Kafka's tools print also depends on the broker
+/// under test, such as on its list of APIs. So they run live whenever their recording differs.
 #[track_caller]
 pub fn assert_same_output_as_kafkas_tools(
-    settings: &[(&str, &str)],
+    name: &str,
+    test_source: &str,
+    new_broker: impl Fn() -> Broker,
     steps: &[ToolCall],
     normalize: impl Fn(&Broker, &str) -> String,
 ) {
-    let (built_in, stock) = (Broker::start_with(settings), Broker::start_with(settings));
-    assert_same_output_for(&built_in, &stock, |_| steps.to_vec(), normalize);
+    let broker = new_broker();
+    let ours = transcribe(&broker, steps, run_step, &normalize);
+    let key = tools_key(test_source).with_source(include_str!("built_in_tools.rs"));
+    let recording = Recording::new(name, key.with_options(&[&broker]).with_steps(&ours));
+    let live = || {
+        let mut tools = StockTools::start();
+        let run = |broker: &Broker, step: &ToolCall| tools.run(broker, step);
+        transcribe(&new_broker(), steps, run, &normalize)
+    };
+    ours.assert_same_as(&recording.read_checked_or_run(|recorded| *recorded == ours, live));
 }
 
-/// Like [`assert_same_output_as_kafkas_tools`], with steps that depend on the broker, such as on its
-/// directory. The brokers need not run.
+/// Runs steps that change nothing with both kinds of tools against the same broker, and fails if
+/// their exit code or output differs after `normalize`.
 #[track_caller]
 pub fn assert_same_output_for(
-    built_in: &Broker,
-    stock: &Broker,
-    steps_for: impl Fn(&Broker) -> Vec<ToolCall>,
+    broker: &Broker,
+    tools: &mut StockTools,
+    steps: &[ToolCall],
     normalize: impl Fn(&Broker, &str) -> String,
 ) {
-    let (steps, stock_steps) = (steps_for(built_in), steps_for(stock));
-    let (ours, theirs) = std::thread::scope(|scope| {
-        let ours = scope.spawn(|| run_built_in_steps(built_in, &steps));
-        let theirs = run_steps(stock, &stock_steps);
-        (ours.join().expect("the tools run"), theirs)
-    });
-    let shown = |broker: &Broker, outcome: ToolOutput| {
-        let stderr = without_stack_traces(&without_log_records(&outcome.stderr));
+    let ours = transcribe(broker, steps, run_step, &normalize);
+    let run = |broker: &Broker, step: &ToolCall| tools.run(broker, step);
+    ours.assert_same_as(&transcribe(broker, steps, run, &normalize));
+}
+
+fn transcribe(
+    broker: &Broker,
+    steps: &[ToolCall],
+    mut run: impl FnMut(&Broker, &ToolCall) -> ToolOutput,
+    normalize: impl Fn(&Broker, &str) -> String,
+) -> Transcript {
+    let mut transcript = Transcript::default();
+    for step in steps {
+        let output = run(broker, step);
+        let stderr = without_stack_traces(&without_log_records(&output.stderr));
         let stderr = without_help_text(&stderr);
-        format!(
+        let shown = format!(
             "exit {}\n{}--- standard error:\n{}",
-            outcome.status,
-            normalize(broker, &outcome.stdout),
+            output.status,
+            normalize(broker, &output.stdout),
             normalize(broker, stderr.trim_end())
-        )
-    };
-    let ours = ours.into_iter().map(|outcome| shown(built_in, outcome));
-    let theirs = theirs.into_iter().map(|outcome| shown(stock, outcome));
-    assert_no_differences(&steps, &describe_differences(&steps, ours, theirs));
+        );
+        transcript.push(step.to_string(), shown);
+    }
+    transcript
 }
 
 /// Sorts the descriptions of topics by name. Kafka's tools list them in the order of a hash map.
@@ -87,10 +107,13 @@ fn run_step(broker: &Broker, step: &ToolCall) -> ToolOutput {
             status: "0".to_owned(),
             stdout: String::new(),
             stderr: String::new(),
+            log: String::new(),
         };
     }
     let arguments = step.arguments.iter();
-    let arguments: Vec<String> = arguments.map(|text| fill_in(broker, text)).collect();
+    let arguments: Vec<String> = arguments
+        .map(|text| with_topic_id(broker, fill_in(broker, text)))
+        .collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     run_built_in_tool(&step.tool, &arguments, step.input.as_bytes())
 }
@@ -109,15 +132,12 @@ pub fn run_built_in_tool(script: &str, arguments: &[&str], input: &[u8]) -> Tool
             .map_or_else(|| output.status.to_string(), |code| code.to_string()),
         stdout: output.text(),
         stderr: output.stderr,
+        log: String::new(),
     }
 }
 
-/// Replaces `{bootstrap}` by the bootstrap server, `{directory}` by the directory of the broker and
-/// `{id:NAME}` by the id of a topic.
-fn fill_in(broker: &Broker, argument: &str) -> String {
-    let directory = broker.directory().to_str().expect("a plain path");
-    let argument = argument.replace("{bootstrap}", &broker.bootstrap());
-    let argument = argument.replace("{directory}", directory);
+/// Replaces `{id:NAME}` by the id of a topic.
+fn with_topic_id(broker: &Broker, argument: String) -> String {
     let Some((before, rest)) = argument.split_once("{id:") else {
         return argument;
     };

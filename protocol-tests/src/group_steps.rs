@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
+use kafka_protocol::messages::ListGroupsRequest;
+
 use crate::Broker;
 use crate::process::RunningProgram;
 use crate::stock::{ToolCall, calls, mask_after, mask_broker, step, step_with_input};
 use crate::tools::start_stock_tool;
+use crate::transactions::stable_offset;
+use crate::wire::Connection;
 
 /// The time limit of a member.
 pub const LIMIT: Duration = Duration::from_secs(60);
@@ -159,7 +163,8 @@ pub const DELETIONS: [&str; 10] = [
     "--describe --group cg",
 ];
 
-/// Starts a member of the group `active` and waits until it has read all of `tb`.
+/// Starts a member of the group `active` and waits until it has read and committed all of `tb`, and
+/// the group is stable.
 pub fn start_reader(broker: &Broker, protocol: &str) -> RunningProgram {
     let arguments = format!(
         "--bootstrap-server {} --topic tb --group active --from-beginning --consumer-property \
@@ -169,5 +174,13 @@ pub fn start_reader(broker: &Broker, protocol: &str) -> RunningProgram {
     let arguments: Vec<&str> = arguments.split(' ').collect();
     let member = start_stock_tool("kafka-console-consumer", &arguments);
     member.wait_for_line(0, |line| line == "four", LIMIT);
+    let mut client = Connection::open(broker);
+    broker.wait_until("the member has committed its offset", || {
+        stable_offset(&mut client, "active", "tb") == Some(4)
+    });
+    broker.wait_until("the group is stable", || {
+        let groups = client.call(4, &ListGroupsRequest::default()).groups;
+        groups.iter().any(|it| &*it.group_state == "Stable")
+    });
     member
 }

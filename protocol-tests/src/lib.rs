@@ -36,6 +36,7 @@ pub mod slow_disk;
 pub mod stock;
 pub mod storage;
 pub mod text;
+pub mod tool_comparison;
 pub mod tool_steps;
 pub mod tools;
 pub mod topics;

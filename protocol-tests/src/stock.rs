@@ -1,19 +1,48 @@
-//! Runs Apache Kafka's command-line tools against brokers and compares their output. A tool takes a
-//! second to start, so `java/StockTools.java` runs many in one process.
+//! Runs Apache Kafka's command-line tools and masks their output. A virtual machine takes a second to
+//! start, so `java/StockTools.java` runs all tools of a test in one.
 
-use std::fmt::Write as _;
+use std::fmt::{self, Display};
+use std::path::PathBuf;
 
-use crate::Broker;
-use crate::broker::BrokerKind;
+use crate::broker::{BrokerKind, CLUSTER_ID};
 use crate::log_dirs::utf8;
-use crate::process::run;
-use crate::tools::{LIMIT, java_source_command, tool_class};
+use crate::process::RunningProgram;
+use crate::tools::{LIMIT, check_dump, tool_class};
+use crate::transcript::{escape, unescape};
+use crate::{Broker, java};
 
 #[derive(Clone, Debug)]
 pub struct ToolCall {
     pub(crate) tool: String,
     pub(crate) input: String,
     pub(crate) arguments: Vec<String>,
+}
+
+impl ToolCall {
+    /// A call whose arguments need no parsing. They may contain the placeholders of [`step`].
+    pub fn new(tool: &str, arguments: &[&str], input: &str) -> Self {
+        Self {
+            tool: tool.to_owned(),
+            input: input.to_owned(),
+            arguments: arguments.iter().map(|it| (*it).to_owned()).collect(),
+        }
+    }
+}
+
+impl Display for ToolCall {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}", self.tool)?;
+        for argument in &self.arguments {
+            match argument.is_empty() || argument.contains(' ') {
+                true => write!(formatter, " '{argument}'")?,
+                false => write!(formatter, " {argument}")?,
+            }
+        }
+        if !self.input.is_empty() {
+            write!(formatter, " <<< {}", self.input)?;
+        }
+        Ok(())
+    }
 }
 
 /// Parses a tool and its arguments. A word in single quotes may contain spaces and `\t`;
@@ -50,124 +79,120 @@ pub struct ToolOutput {
     pub status: String,
     pub stdout: String,
     pub stderr: String,
+    /// The log records of a tool of Apache Kafka, which its script would add to standard error.
+    pub log: String,
 }
 
-#[track_caller]
-pub fn run_steps(broker: &Broker, steps: &[ToolCall]) -> Vec<ToolOutput> {
-    let directory = utf8(broker.directory());
-    let mut input = String::new();
-    for step in steps {
-        let tool = if step.tool.starts_with('@') {
-            step.tool.as_str()
-        } else {
-            tool_class(&step.tool)
-        };
-        let arguments = step
-            .arguments
-            .iter()
-            .map(|argument| format!("\u{1f}{argument}"));
-        let arguments = arguments
-            .collect::<String>()
-            .replace("{directory}", directory);
-        let line = format!("{tool}\u{1f}{}{arguments}", step.input);
-        writeln!(input, "{}", line.replace('\n', "\u{1e}")).expect("a string takes it");
+impl ToolOutput {
+    #[track_caller]
+    pub fn expect_success(self) -> Self {
+        assert!(
+            self.status == "0",
+            "a tool ended with {}\nstandard error: {}{}\nstandard output: {:.4000}",
+            self.status,
+            self.stderr,
+            self.log,
+            self.stdout
+        );
+        self
     }
-    let settle: &[&str] = match broker.kind() {
-        BrokerKind::Barnabas => &[],
-        BrokerKind::ApacheKafka => &["settle"],
-    };
-    let mut command = java_source_command("StockTools.java", &broker.bootstrap(), settle);
-    let output = run("the tools", &mut command, input.as_bytes(), LIMIT);
-    let outcomes: Vec<ToolOutput> = output
-        .text()
-        .split_terminator('\u{1c}')
-        .map(|step| {
-            let mut parts = step.splitn(3, '\u{1f}').map(str::to_owned);
-            let mut next = || parts.next().expect("three parts");
-            ToolOutput {
-                status: next(),
-                stdout: next(),
-                stderr: next(),
-            }
-        })
-        .collect();
-    let last_words: Vec<&str> = output.stderr.lines().rev().take(20).collect();
-    assert_eq!(
-        outcomes.len(),
-        steps.len(),
-        "each step has an outcome, after {:?}: {last_words:#?}",
-        outcomes.last()
-    );
-    outcomes
 }
 
-/// Runs the same tools against both brokers and describes each difference in their output after
-/// `normalize`.
-pub fn output_differences(
-    barnabas: &Broker,
-    kafka: &Broker,
-    steps: &[ToolCall],
-    normalize: impl Fn(&Broker, &str) -> String,
-) -> Vec<String> {
-    let (ours, theirs) = std::thread::scope(|scope| {
-        let ours = scope.spawn(|| run_steps(barnabas, steps));
-        let theirs = run_steps(kafka, steps);
-        (ours.join().expect("the tools run"), theirs)
-    });
-    let shown = |broker: &Broker, outcome: ToolOutput| {
-        format!(
-            "exit {}\n{}{}",
-            outcome.status,
-            normalize(broker, &outcome.stdout),
-            normalize(broker, &outcome.stderr)
-        )
-    };
-    let ours = ours.into_iter().map(|outcome| shown(barnabas, outcome));
-    let theirs = theirs.into_iter().map(|outcome| shown(kafka, outcome));
-    describe_differences(steps, ours, theirs)
-}
+/// A virtual machine that runs one tool after the other. It is killed when dropped.
+pub struct StockTools(RunningProgram);
 
-/// Describes the steps whose output from Barnabas and Apache Kafka differs.
-pub(crate) fn describe_differences(
-    steps: &[ToolCall],
-    barnabas: impl Iterator<Item = String>,
-    kafka: impl Iterator<Item = String>,
-) -> Vec<String> {
-    let mut differences = Vec::new();
-    for ((step, ours), theirs) in steps.iter().zip(barnabas).zip(kafka) {
-        let call = format!("{} {}", step.tool, step.arguments.join(" "));
-        if ours != theirs {
-            differences.push(format!(
-                "{call}\n--- Apache Kafka: {theirs}\n--- Barnabas: {ours}\n"
-            ));
-        } else if std::env::var_os("PROTOCOL_TESTS_SHOW").is_some() {
-            println!("{call}\n{ours}");
+impl StockTools {
+    /// Returns at once, so the virtual machine starts while the test prepares its brokers.
+    pub fn start() -> Self {
+        let mut command = java::program("StockTools.java", &[]);
+        // Some tools would wrap their messages at the width of the terminal.
+        command.env("COLUMNS", "80");
+        Self(RunningProgram::start("the tools", &mut command))
+    }
+
+    /// Runs a step against a running broker, whatever its exit status.
+    #[track_caller]
+    pub fn run(&mut self, broker: &Broker, call: &ToolCall) -> ToolOutput {
+        if broker.kind() == BrokerKind::ApacheKafka && broker.is_alive() {
+            // Kafka answers a change as soon as its controller has committed it, and the broker may
+            // describe the previous state for a while.
+            self.send(broker, &step("@settle"));
+        }
+        self.send(broker, call)
+    }
+
+    #[track_caller]
+    fn send(&mut self, broker: &Broker, call: &ToolCall) -> ToolOutput {
+        let tool = match call.tool.starts_with('@') {
+            true => call.tool.as_str(),
+            false => tool_class(&call.tool),
+        };
+        let mut fields = [tool, &broker.bootstrap(), &call.input]
+            .map(escape)
+            .to_vec();
+        fields.extend(call.arguments.iter().map(|it| escape(&fill_in(broker, it))));
+        let from = self.0.line_count();
+        self.0.write_line(&fields.join("\u{1f}"));
+        let is_result = |line: &str| line.starts_with('\u{1c}');
+        let result = self.0.wait_for_line(from, is_result, LIMIT);
+        let mut fields = result[1..].split('\u{1f}');
+        let mut next = || fields.next().and_then(unescape).expect("four fields");
+        ToolOutput {
+            status: next(),
+            stdout: next(),
+            stderr: next(),
+            log: next(),
         }
     }
-    differences
+
+    /// Runs a tool with the address of the broker, and returns its standard output if it succeeds.
+    #[track_caller]
+    pub fn run_tool(&mut self, broker: &Broker, tool: &str, arguments: &[&str]) -> String {
+        let arguments = [&["--bootstrap-server", "{bootstrap}"], arguments].concat();
+        let output = self.run(broker, &ToolCall::new(tool, &arguments, ""));
+        output.expect_success().stdout
+    }
+
+    /// Formats the log directory of a broker with kafka-storage and these options.
+    #[track_caller]
+    pub fn format(&mut self, broker: &Broker, options: &[&str]) {
+        let config = broker.write_properties();
+        let arguments = [&["format", "-t", CLUSTER_ID, "-c", utf8(&config)], options].concat();
+        let call = ToolCall::new("kafka-storage", &arguments, "");
+        self.send(broker, &call).expect_success();
+    }
+
+    /// Runs kafka-dump-log on files of a broker, and fails only if its exit status is not 0.
+    #[track_caller]
+    pub fn try_dump(&mut self, broker: &Broker, options: &[&str], files: &[PathBuf]) -> ToolOutput {
+        let names: Vec<_> = files.iter().map(|file| utf8(file)).collect();
+        let names = names.join(",");
+        let arguments = [options, &["--files", &names]].concat();
+        let call = ToolCall::new("kafka-dump-log", &arguments, "");
+        self.send(broker, &call).expect_success()
+    }
+
+    /// Returns the output of kafka-dump-log, and fails if it contains any of its error messages.
+    #[track_caller]
+    pub fn dump(&mut self, broker: &Broker, options: &[&str], files: &[PathBuf]) -> String {
+        let output = self.try_dump(broker, options, files);
+        let errors = output.stderr + &output.log;
+        check_dump(options, files, &output.stdout, &errors);
+        output.stdout
+    }
 }
 
-/// Fails if the output of any tool differs between the two brokers.
+/// Runs the steps in a virtual machine of their own.
 #[track_caller]
-pub fn assert_same_output(
-    barnabas: &Broker,
-    kafka: &Broker,
-    steps: &[ToolCall],
-    normalize: impl Fn(&Broker, &str) -> String,
-) {
-    let found = output_differences(barnabas, kafka, steps, normalize);
-    assert_no_differences(steps, &found);
+pub fn run_steps(broker: &Broker, steps: &[ToolCall]) -> Vec<ToolOutput> {
+    let mut tools = StockTools::start();
+    steps.iter().map(|step| tools.run(broker, step)).collect()
 }
 
-#[track_caller]
-pub(crate) fn assert_no_differences(steps: &[ToolCall], found: &[String]) {
-    assert!(
-        found.is_empty(),
-        "{} of {} steps differ\n{}",
-        found.len(),
-        steps.len(),
-        found.join("\n")
-    );
+/// Replaces `{bootstrap}` and `{directory}` in an argument.
+pub(crate) fn fill_in(broker: &Broker, argument: &str) -> String {
+    let argument = argument.replace("{bootstrap}", &broker.bootstrap());
+    argument.replace("{directory}", utf8(broker.directory()))
 }
 
 /// Replaces the port and the directory of the broker, and removes the stack traces of exceptions.
@@ -176,15 +201,23 @@ pub fn mask_broker(broker: &Broker, text: &str) -> String {
         .lines()
         .filter(|line| !line.starts_with("\tat ") && !line.starts_with("\t... "));
     let text: String = lines.map(|line| format!("{line}\n")).collect();
-    let text = text.replace(&broker.port().to_string(), "PORT");
-    text.replace(utf8(broker.directory()), "DIRECTORY")
+    let text = text.replace(utf8(broker.directory()), "DIRECTORY");
+    mask_port(&text, broker.port())
 }
 
-/// Starts the broker under test, and Apache Kafka to compare it with. If both are Apache Kafka, this
-/// shows that everything variable is masked.
-pub fn start_both_brokers(settings: &[(&str, &str)]) -> (Broker, Broker) {
-    let ours = Broker::start_kind(BrokerKind::from_env(), settings);
-    (ours, Broker::start_kind(BrokerKind::ApacheKafka, settings))
+/// Replaces a port, but not the same digits within a number or as the value of an option.
+fn mask_port(text: &str, port: u16) -> String {
+    let port = port.to_string();
+    let mut masked = String::new();
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once(&port) {
+        masked.push_str(before);
+        let is_other_number = masked.ends_with(|sign: char| sign.is_ascii_digit() || sign == '=')
+            || after.starts_with(|sign: char| sign.is_ascii_digit());
+        masked.push_str(if is_other_number { &port } else { "PORT" });
+        rest = after;
+    }
+    masked + rest
 }
 
 /// Replaces each word that follows `label` by an asterisk.
@@ -211,6 +244,12 @@ mod tests {
         let text = "TopicId: abc-_1\tx TopicId: \nTopicId: q";
         let hidden = "TopicId: *\tx TopicId: *\nTopicId: *";
         assert_eq!(mask_after(text, "TopicId: "), hidden);
+    }
+
+    #[test]
+    fn numbers_that_resemble_the_port_are_not_masked() {
+        let masked = mask_port("a:10485 10485 b=10485 1048576 110485", 10485);
+        assert_eq!(masked, "a:PORT PORT b=10485 1048576 110485");
     }
 
     #[test]

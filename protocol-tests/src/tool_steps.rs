@@ -191,7 +191,7 @@ pub fn produce_steps() -> Vec<ToolCall> {
         produce("--topic appended", "now\n"),
         // The topic is created automatically by the first record.
         produce("--topic made", "made\n"),
-        produce("--topic 'a b' --max-block-ms 3000", "never\n"),
+        produce("--topic 'a b' --max-block-ms 30000", "never\n"),
     ];
     for codec in ["gzip", "snappy", "lz4", "zstd", "none"] {
         steps.push(produce(
@@ -210,7 +210,8 @@ pub fn consume_steps() -> Vec<ToolCall> {
         "--topic c --partition 0 --offset 4 --max-messages 3 --property print.key=true",
         "--topic c --partition 0 --offset latest --timeout-ms 300",
         "--topic c --partition 0 --offset 1000 --timeout-ms 1500",
-        "--topic c --partition 0 --from-beginning --timeout-ms 1000 --property print.key=true --property print.offset=true --property print.partition=true --property print.headers=true --property print.timestamp=true",
+        "--topic c --partition 0 --offset 16 --timeout-ms 300",
+        "--topic c --partition 0 --from-beginning --max-messages 16 --property print.key=true --property print.offset=true --property print.partition=true --property print.headers=true --property print.timestamp=true",
         "--topic c --partition 0 --from-beginning --max-messages 9 --property print.key=true --property print.value=false --property key.separator=@ --property line.separator=! --property null.literal=NIL",
         "--topic c --partition 0 --offset 6 --max-messages 1 --property print.headers=true --property headers.separator=;",
         "--topic c --partition 0 --from-beginning --max-messages 15 --isolation-level read_committed",

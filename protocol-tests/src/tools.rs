@@ -195,7 +195,14 @@ pub fn run_dump_log(options: &[&str], files: &[PathBuf]) -> String {
     let arguments = [options, &["--files", &names]].concat();
     let output = run_stock_tool("kafka-dump-log", &arguments, b"").expect_success();
     let text = output.text();
-    assert_eq!(output.stderr, "", "kafka-dump-log {options:?} {files:?}");
+    check_dump(options, files, &text, &output.stderr);
+    text
+}
+
+/// Fails if kafka-dump-log has left out a file or printed any of its error messages.
+#[track_caller]
+pub(crate) fn check_dump(options: &[&str], files: &[PathBuf], text: &str, stderr: &str) {
+    assert_eq!(stderr, "", "kafka-dump-log {options:?} {files:?}");
     let mut dumped = 0;
     for line in text.lines() {
         dumped += usize::from(line.starts_with("Dumping "));
@@ -215,5 +222,4 @@ pub fn run_dump_log(options: &[&str], files: &[PathBuf]) -> String {
         }
     }
     assert_eq!(dumped, files.len(), "every file is dumped: {text:.2000}");
-    text
 }

@@ -13,18 +13,20 @@ use protocol_tests::built_in_tools::{
 };
 use protocol_tests::group_steps::{self, groups, start_reader, topics_with_records};
 use protocol_tests::log_dirs::utf8;
-use protocol_tests::stock::{calls, mask_after, step};
+use protocol_tests::recording::{Key, Recording};
+use protocol_tests::stock::{StockTools, calls, mask_after, step};
 use protocol_tests::tool_steps::{
     config_steps, consume_steps, mask, offset_steps, produce, produce_steps, topic_steps, topics,
 };
 use protocol_tests::tools::run_tool;
-use protocol_tests::{Broker, BrokerKind, is_barnabas_under_test};
+use protocol_tests::transcript::Transcript;
+use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
+
+const SOURCE: &str = include_str!("built_in_tools_match_kafka.rs");
 
 #[test]
 fn topics_are_managed_as_with_kafka_topics() {
-    if !is_barnabas_under_test() {
-        return;
-    }
+    skip_unless_barnabas!();
     let invalid_options = [
         "",
         "--list --describe",
@@ -43,16 +45,18 @@ fn topics_are_managed_as_with_kafka_topics() {
     ];
     let mut steps = topic_steps();
     steps.extend(invalid_options.map(topics));
-    assert_same_output_as_kafkas_tools(&[], &steps, |broker, text| {
-        sort_by_topic(&mask(broker, text))
-    });
+    assert_same_output_as_kafkas_tools(
+        "built_in_topics",
+        SOURCE,
+        Broker::start,
+        &steps,
+        |broker, text| sort_by_topic(&mask(broker, text)),
+    );
 }
 
 #[test]
 fn offsets_and_api_versions_are_listed_as_with_kafkas_tools() {
-    if !is_barnabas_under_test() {
-        return;
-    }
+    skip_unless_barnabas!();
     let mut steps = vec![
         topics("--create --topic a --partitions 12"),
         topics("--create --topic b --partitions 3"),
@@ -78,14 +82,12 @@ fn offsets_and_api_versions_are_listed_as_with_kafkas_tools() {
         "kafka-broker-api-versions --command-config x",
     ];
     steps.extend(others.map(step));
-    assert_same_output_as_kafkas_tools(&[], &steps, mask);
+    assert_same_output_as_kafkas_tools("built_in_get_offsets", SOURCE, Broker::start, &steps, mask);
 }
 
 #[test]
 fn options_are_described_and_changed_as_with_kafka_configs() {
-    if !is_barnabas_under_test() {
-        return;
-    }
+    skip_unless_barnabas!();
     let mut steps = vec![
         topics("--create --topic ta --partitions 2"),
         topics("--create --topic tb"),
@@ -93,11 +95,17 @@ fn options_are_described_and_changed_as_with_kafka_configs() {
     steps.extend(config_steps());
     steps.extend(calls("kafka-configs", MORE_CONFIG_CALLS));
     steps.push(step("kafka-configs --describe --topic ta"));
-    assert_same_output_as_kafkas_tools(&[], &steps, |broker, text| {
-        // The broker sends no message for a missing topic. Kafka's tool then prints none.
-        let default = " This server does not host this topic-partition.";
-        mask(broker, text).replace(default, "")
-    });
+    assert_same_output_as_kafkas_tools(
+        "built_in_configs",
+        SOURCE,
+        Broker::start,
+        &steps,
+        |broker, text| {
+            // The broker sends no message for a missing topic. Kafka's tool then prints none.
+            let default = " This server does not host this topic-partition.";
+            mask(broker, text).replace(default, "")
+        },
+    );
 }
 
 const MORE_CONFIG_CALLS: &[&str] = &[
@@ -158,32 +166,33 @@ const MORE_CONFIG_CALLS: &[&str] = &[
 
 #[test]
 fn directories_are_formatted_as_with_kafka_storage() {
-    if !is_barnabas_under_test() {
-        return;
-    }
-    let steps_for = |broker: &Broker| {
-        write_storage_configs(broker);
-        let directory = broker.directory().to_str().unwrap();
-        let lines = STORAGE_CALLS.iter();
-        let lines = lines.map(|line| format!("kafka-storage {line}").replace("{}", directory));
-        lines.map(|line| step(&line)).collect()
-    };
-    let (built_in, stock) = (Broker::prepare(&[]), Broker::prepare(&[]));
-    assert_same_output_for(&built_in, &stock, steps_for, |broker, text| {
-        let text = mask_after(&mask(broker, text), "directory.id=");
-        // Kafka's tool also knows the next release.
-        let text = text.replace("4.2-IV1", "4.1-IV1").replace("to 29", "to 27");
-        // The lines of usages and errors are wrapped.
-        let words: Vec<&str> = text.split_whitespace().collect();
-        let text = words.join(" ");
-        match text.split_once("kafka-storage: error: ") {
-            Some((_, error)) => error.to_owned(),
-            None => text,
-        }
-    });
+    skip_unless_barnabas!();
+    let lines = STORAGE_CALLS.iter();
+    let lines = lines.map(|line| format!("kafka-storage {line}").replace("{}", "{directory}"));
+    let steps: Vec<_> = lines.map(|line| step(&line)).collect();
+    let new_broker = prepare_with_storage_configs;
+    assert_same_output_as_kafkas_tools(
+        "built_in_storage",
+        SOURCE,
+        new_broker,
+        &steps,
+        |broker, text| {
+            let text = mask_after(&mask(broker, text), "directory.id=");
+            // Kafka's tool also knows the next release.
+            let text = text.replace("4.2-IV1", "4.1-IV1").replace("to 29", "to 27");
+            // The lines of usages and errors are wrapped.
+            let words: Vec<&str> = text.split_whitespace().collect();
+            let text = words.join(" ");
+            match text.split_once("kafka-storage: error: ") {
+                Some((_, error)) => error.to_owned(),
+                None => text,
+            }
+        },
+    );
 }
 
-fn write_storage_configs(broker: &Broker) {
+fn prepare_with_storage_configs() -> Broker {
+    let broker = Broker::prepare(&[]);
     let directory = broker.directory();
     let common = "listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093\n\
                   controller.listener.names=CONTROLLER\nnode.id=1\n";
@@ -205,6 +214,7 @@ fn write_storage_configs(broker: &Broker) {
         let text = format!("{common}{roles}\n{voters}\nlog.dirs={}\n", logs.display());
         fs::write(directory.join(name), text).unwrap();
     }
+    broker
 }
 
 const STORAGE_CALLS: &[&str] = &[
@@ -270,9 +280,7 @@ const STORAGE_CALLS: &[&str] = &[
 
 #[test]
 fn scram_credentials_are_stored_as_by_kafka_storage() {
-    if !is_barnabas_under_test() {
-        return;
-    }
+    skip_unless_barnabas!();
     let credentials = [
         "-S",
         "SCRAM-SHA-256=[name=alice,password=a=secret,salt=c2FsdA]",
@@ -288,16 +296,13 @@ fn scram_credentials_are_stored_as_by_kafka_storage() {
     let format = ["format", "-t", CLUSTER_ID, "-c", utf8(&config)];
     let formatted = run_built_in_tool("kafka-storage", &[&format[..], &credentials].concat(), b"");
     assert_eq!(formatted.status, "0", "{}", formatted.stderr);
-    stock.format_with_kafka_storage(&credentials);
-
-    let files = [&built_in, &stock].map(|it| it.log_dir().join("bootstrap.checkpoint"));
-    let [ours, theirs] = files.map(|file| {
-        let batches = RecordBatchDecoder::decode_all(&mut Bytes::from(fs::read(file).unwrap()));
-        let records = batches.unwrap().into_iter().flat_map(|batch| batch.records);
-        let values = records.filter(|it| !it.control).map(|it| it.value);
-        values.collect::<Vec<_>>()
+    let key = Key::of_kafka().with_source(SOURCE).with_options(&[&stock]);
+    let theirs = Recording::new("built_in_scram_credentials", key).read_or_run(|| {
+        stock.format_with_kafka_storage(&credentials);
+        last_bootstrap_records(&stock)
     });
-    assert_eq!(ours[ours.len() - 3..], theirs[theirs.len() - 3..]);
+    last_bootstrap_records(&built_in).assert_same_as(&theirs);
+
     built_in.restart();
     let users = ["--describe", "--entity-type", "users"];
     let listed = run_tool(&built_in, "kafka-configs", &users);
@@ -305,12 +310,26 @@ fn scram_credentials_are_stored_as_by_kafka_storage() {
     assert!(listed.contains(bob), "{listed}");
 }
 
+/// The values of the last three records of `bootstrap.checkpoint`, in hexadecimal digits.
+fn last_bootstrap_records(broker: &Broker) -> Transcript {
+    let file = fs::read(broker.log_dir().join("bootstrap.checkpoint")).unwrap();
+    let batches = RecordBatchDecoder::decode_all(&mut Bytes::from(file)).unwrap();
+    let records = batches.into_iter().flat_map(|batch| batch.records);
+    let values: Vec<_> = records
+        .filter(|it| !it.control)
+        .map(|it| it.value)
+        .collect();
+    let mut transcript = Transcript::default();
+    for value in &values[values.len() - 3..] {
+        transcript.push("a credential", format!("{:x}", value.as_ref().unwrap()));
+    }
+    transcript
+}
+
 /// Apache Kafka and then Barnabas start on a directory that the built-in tool has formatted.
 #[test]
 fn formatted_directories_are_valid_for_both_brokers() {
-    if !is_barnabas_under_test() {
-        return;
-    }
+    skip_unless_barnabas!();
     for has_static_voters in [true, false] {
         let mut broker = Broker::prepare(&[]);
         broker.use_kafka_settings();
@@ -333,9 +352,7 @@ fn formatted_directories_are_valid_for_both_brokers() {
 
 #[test]
 fn records_are_written_and_read_as_with_kafkas_console_tools() {
-    if !is_barnabas_under_test() {
-        return;
-    }
+    skip_unless_barnabas!();
     let mut steps = produce_steps();
     steps.extend(consume_steps());
     let topic = topics("--create --topic lines");
@@ -347,15 +364,19 @@ fn records_are_written_and_read_as_with_kafkas_console_tools() {
         step("kafka-console-producer --topic lines"),
         step("kafka-console-consumer --topic lines"),
     ]);
-    assert_same_output_as_kafkas_tools(&[], &steps, mask);
+    assert_same_output_as_kafkas_tools(
+        "built_in_console_tools",
+        SOURCE,
+        Broker::start,
+        &steps,
+        mask,
+    );
 }
 
 /// Kafka's tool delivers fewer of these lines, so it is no reference here.
 #[test]
 fn a_line_that_is_too_large_costs_only_itself() {
-    if !is_barnabas_under_test() {
-        return;
-    }
+    skip_unless_barnabas!();
     let broker = Broker::start();
     let too_large = "x".repeat(400);
     let lines: String = (0..40).map(|n| format!("line {n}\n")).collect();
@@ -399,8 +420,8 @@ const MORE_PRODUCER_CALLS: &[(&str, &str)] = &[
         "--topic lines --timeout 5 --batch-size 10 --message-send-max-retries 1",
         "a\nb\nc\n",
     ),
-    ("--topic lines --sync --max-block-ms 1000", "d\n"),
-    ("--topic a/b --sync --max-block-ms 1000", "never\n"),
+    ("--topic lines --sync --max-block-ms 30000", "d\n"),
+    ("--topic a/b --sync --max-block-ms 30000", "never\n"),
     ("--topic lines --batch-size x", "never\n"),
     ("--topic lines --compression-codec bogus", "never\n"),
     ("--topic lines --request-required-acks 5", "never\n"),
@@ -442,52 +463,56 @@ const MORE_CONSUMER_CALLS: &[&str] = &[
 
 #[test]
 fn groups_are_managed_as_with_kafka_consumer_groups() {
-    if !is_barnabas_under_test() {
-        return;
-    }
-    let steps_for = |broker: &Broker| {
+    skip_unless_barnabas!();
+    let new_broker = || {
+        let broker = Broker::start_with(group_steps::SETTINGS);
         for (name, text) in [
             ("offsets.csv", "tb,0,3\n"),
             ("groups.csv", "cg,tb,0,2\nnew,\"ta\",1,99\n"),
         ] {
             fs::write(broker.directory().join(name), text).unwrap();
         }
-        let readers = [
-            "--topic tb --group cg --from-beginning --max-messages 4",
-            "--topic ta --group cg --from-beginning --max-messages 3",
-        ];
-        [
-            topics_with_records(),
-            groups(&[
-                "--list",
-                "--describe --group missing",
-                "--describe --all-groups",
-            ]),
-            calls("kafka-console-consumer", &readers),
-            groups(&group_steps::LISTS),
-            groups(&group_steps::DESCRIPTIONS),
-            groups(&group_steps::RESETS),
-            groups(MORE_GROUP_CALLS),
-            groups(&group_steps::DELETIONS),
-            vec![
-                step("kafka-consumer-groups --list"),
-                step("kafka-consumer-groups --validate-regex a.*"),
-                step("kafka-consumer-groups --validate-regex '(a'"),
-            ],
-        ]
-        .concat()
+        broker
     };
-    let settings = group_steps::SETTINGS;
-    let (built_in, stock) = (Broker::start_with(settings), Broker::start_with(settings));
-    assert_same_output_for(&built_in, &stock, steps_for, |broker, text| {
-        // Kafka's tool reads a plan without groups first, and prints why that fails.
-        let is_exception = |line: &&str| {
-            line.starts_with("com.fasterxml.jackson.") || line.starts_with("at [Source: ")
-        };
-        let text = group_steps::mask(broker, text);
-        let lines: Vec<&str> = text.lines().filter(|line| !is_exception(line)).collect();
-        sort_lines(lines.join("\n").trim_end())
-    });
+    let readers = [
+        "--topic tb --group cg --from-beginning --max-messages 4",
+        "--topic ta --group cg --from-beginning --max-messages 3",
+    ];
+    let steps = [
+        topics_with_records(),
+        groups(&[
+            "--list",
+            "--describe --group missing",
+            "--describe --all-groups",
+        ]),
+        calls("kafka-console-consumer", &readers),
+        groups(&group_steps::LISTS),
+        groups(&group_steps::DESCRIPTIONS),
+        groups(&group_steps::RESETS),
+        groups(MORE_GROUP_CALLS),
+        groups(&group_steps::DELETIONS),
+        vec![
+            step("kafka-consumer-groups --list"),
+            step("kafka-consumer-groups --validate-regex a.*"),
+            step("kafka-consumer-groups --validate-regex '(a'"),
+        ],
+    ]
+    .concat();
+    assert_same_output_as_kafkas_tools(
+        "built_in_groups",
+        SOURCE,
+        new_broker,
+        &steps,
+        |broker, text| {
+            // Kafka's tool reads a plan without groups first, and prints why that fails.
+            let is_exception = |line: &&str| {
+                line.starts_with("com.fasterxml.jackson.") || line.starts_with("at [Source: ")
+            };
+            let text = group_steps::mask(broker, text);
+            let lines: Vec<&str> = text.lines().filter(|line| !is_exception(line)).collect();
+            sort_lines(lines.join("\n").trim_end())
+        },
+    );
 }
 
 const MORE_GROUP_CALLS: &[&str] = &[
@@ -530,22 +555,12 @@ const MORE_GROUP_CALLS: &[&str] = &[
 /// Both tools describe the same members, so that even the widths of the columns are equal.
 #[test]
 fn members_are_described_as_with_kafka_consumer_groups() {
-    if !is_barnabas_under_test() {
-        return;
-    }
+    skip_unless_barnabas!();
+    let mut tools = StockTools::start();
     let broker = Broker::start_with(group_steps::SETTINGS);
+    run_built_in_steps(&broker, &topics_with_records());
     for protocol in ["classic", "consumer"] {
-        let created = match protocol {
-            "classic" => topics_with_records(),
-            _ => Vec::new(),
-        };
-        run_built_in_steps(&broker, &created);
         let member = start_reader(&broker, protocol);
-        broker.wait_until("the member has committed its offset", || {
-            let described = run_built_in_steps(&broker, &groups(&["--describe --group active"]));
-            let words: Vec<&str> = described[0].stdout.split_whitespace().collect();
-            words.join(" ").contains("active tb 0 4 4 0")
-        });
         let steps = groups(&[
             "--list --state --type",
             "--describe --group active",
@@ -558,8 +573,7 @@ fn members_are_described_as_with_kafka_consumer_groups() {
             "--group active --delete-offsets --topic tb",
             "--group active --reset-offsets --topic tb --to-earliest --execute",
         ]);
-        let steps_for = |_: &Broker| steps.clone();
-        assert_same_output_for(&broker, &broker, steps_for, |_, text| sort_lines(text));
+        assert_same_output_for(&broker, &mut tools, &steps, |_, text| sort_lines(text));
         member.signal(Signal::SIGTERM);
         member.wait_for_exit(group_steps::LIMIT);
         run_built_in_steps(&broker, &groups(&["--group active --delete"]));

@@ -23,32 +23,40 @@ use kafka_protocol::messages::{
     UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
 use kafka_protocol::protocol::Request;
+use protocol_tests::BrokerKind;
+use protocol_tests::recording::{Key, assert_same_as_kafka};
+use protocol_tests::tool_comparison::prepare_node;
+use protocol_tests::transcript::Transcript;
 use protocol_tests::wire::{Connection, str_bytes, topic_name};
-use protocol_tests::{Broker, BrokerKind};
 use uuid::Uuid;
 
-/// Two brokers that get the same requests, and the differences between their responses.
-struct BrokerPair {
-    ours: Connection,
-    theirs: Connection,
-    differences: Vec<String>,
-    _brokers: [Broker; 2],
+/// Sends requests to a new broker, and fails unless Apache Kafka has the same responses.
+#[track_caller]
+fn assert_same_responses(name: &str, send_requests: fn(&mut Client)) {
+    let key = Key::of_kafka()
+        .with_source(include_str!("controller_responses_match_kafka.rs"))
+        .with_options(&[&prepare_node(BrokerKind::ApacheKafka, &[])]);
+    assert_same_as_kafka(name, key, |kind| {
+        let mut broker = prepare_node(kind, &[]);
+        broker.restart();
+        let mut client = Client {
+            connection: Connection::open(&broker),
+            transcript: Transcript::default(),
+        };
+        send_requests(&mut client);
+        client.transcript
+    });
 }
 
-impl BrokerPair {
-    fn start() -> Self {
-        let ours = Broker::start_kind(BrokerKind::from_env(), &[]);
-        let theirs = Broker::start_kind(BrokerKind::ApacheKafka, &[]);
-        Self {
-            ours: Connection::open(&ours),
-            theirs: Connection::open(&theirs),
-            differences: Vec::new(),
-            _brokers: [ours, theirs],
-        }
-    }
+/// A connection to a broker, with its requests and responses so far.
+struct Client {
+    connection: Connection,
+    transcript: Transcript,
+}
 
-    /// Sends a request to both brokers and compares their responses, with sorted results.
-    fn compare_responses<R: Request + Debug, T: Debug>(
+impl Client {
+    /// Sends a request and adds its response to the transcript, with sorted results.
+    fn call<R: Request + Debug, T: Debug>(
         &mut self,
         version: i16,
         request: &R,
@@ -56,53 +64,44 @@ impl BrokerPair {
     ) where
         R::Response: Debug,
     {
-        let mut shown = [&mut self.ours, &mut self.theirs].map(|broker| {
-            let mut response = broker.call(version, request);
-            let rows = take_unordered_results(&mut response);
-            let rows = rows.iter().map(|row| mask_topic_ids(&format!("{row:?}")));
-            let mut rows: Vec<_> = rows.collect();
-            rows.sort();
-            rows.push(mask_topic_ids(&format!("{response:?}")));
-            rows.join("\n  ")
-        });
-        let [ours, theirs] = &mut shown;
-        if ours != theirs {
-            self.differences.push(format!(
-                "v{version} {request:?}\nBarnabas:\n  {ours}\nApache Kafka:\n  {theirs}\n"
-            ));
-        }
+        let mut response = self.connection.call(version, request);
+        let rows = take_unordered_results(&mut response);
+        let mut rows: Vec<_> = rows.iter().map(show).collect();
+        rows.sort();
+        rows.push(show(&response));
+        let step = format!("v{version} {}", show(request));
+        self.transcript.push(step, rows.join("\n"));
     }
 
     fn create(&mut self, version: i16, request: &CreateTopicsRequest) {
-        self.compare_responses(version, request, |it| take(&mut it.topics));
+        self.call(version, request, |it| take(&mut it.topics));
     }
 
     fn delete(&mut self, version: i16, request: &DeleteTopicsRequest) {
-        self.compare_responses(version, request, |it| take(&mut it.responses));
+        self.call(version, request, |it| take(&mut it.responses));
     }
 
     fn grow(&mut self, version: i16, request: &CreatePartitionsRequest) {
-        self.compare_responses(version, request, |it| take(&mut it.results));
+        self.call(version, request, |it| take(&mut it.results));
     }
 
     fn elect(&mut self, version: i16, request: &ElectLeadersRequest) {
-        self.compare_responses(version, request, |it| {
+        self.call(version, request, |it| {
             take(&mut it.replica_election_results)
         });
     }
 
     fn reassign(&mut self, version: i16, request: &AlterPartitionReassignmentsRequest) {
-        self.compare_responses(version, request, |it| take(&mut it.responses));
+        self.call(version, request, |it| take(&mut it.responses));
     }
 
     fn update(&mut self, version: i16, request: &UpdateFeaturesRequest) {
-        self.compare_responses(version, request, |it| take(&mut it.results));
+        self.call(version, request, |it| take(&mut it.results));
     }
+}
 
-    fn assert_no_differences(self) {
-        let count = self.differences.len();
-        assert_eq!(count, 0, "\n{}", self.differences.join("\n"));
-    }
+fn show(message: &impl Debug) -> String {
+    mask_topic_ids(&format!("{message:?}")).replace(", unknown_tagged_fields: {}", "")
 }
 
 /// Replaces the random topic ids in a text.
@@ -220,11 +219,14 @@ fn reassignment_request(
 
 #[test]
 fn a_controller_request_with_an_expired_timeout_changes_nothing() {
-    let mut pair = BrokerPair::start();
-    pair.create(7, &create_request(10_000, vec![new_topic("t")]));
+    assert_same_responses("controller_expired_timeouts", send_expired_requests);
+}
+
+fn send_expired_requests(client: &mut Client) {
+    client.create(7, &create_request(10_000, vec![new_topic("t")]));
     for timeout in [0, -1, i32::MIN] {
         for version in [2, 4, 5, 7] {
-            pair.create(version, &create_request(timeout, vec![new_topic("new")]));
+            client.create(version, &create_request(timeout, vec![new_topic("new")]));
         }
         for names in [
             &[][..],
@@ -233,12 +235,12 @@ fn a_controller_request_with_an_expired_timeout_changes_nothing() {
             &["a", "a", "b", "__cluster_metadata"],
         ] {
             let topics = names.iter().map(|name| new_topic(name));
-            pair.create(7, &create_request(timeout, topics.collect()));
+            client.create(7, &create_request(timeout, topics.collect()));
         }
 
         for version in [1, 3, 4, 5] {
-            pair.delete(version, &delete_names(timeout, &["t"]));
-            pair.delete(version, &delete_names(timeout, &["t", "t"]));
+            client.delete(version, &delete_names(timeout, &["t"]));
+            client.delete(version, &delete_names(timeout, &["t", "t"]));
         }
         let both = by_name("t").with_topic_id(Uuid::from_u128(9));
         for topics in [
@@ -250,45 +252,47 @@ fn a_controller_request_with_an_expired_timeout_changes_nothing() {
             vec![both.clone()],
             vec![both, by_name("t")],
         ] {
-            pair.delete(6, &delete_request(timeout, topics));
+            client.delete(6, &delete_request(timeout, topics));
         }
 
         for version in 0..=3 {
-            pair.grow(version, &grow_request(timeout, vec![grow_to("t", 2, None)]));
+            client.grow(version, &grow_request(timeout, vec![grow_to("t", 2, None)]));
         }
-        pair.grow(3, &grow_request(timeout, vec![]));
+        client.grow(3, &grow_request(timeout, vec![]));
         let twice = vec![grow_to("t", 2, None), grow_to("t", 3, None)];
-        pair.grow(3, &grow_request(timeout, twice));
+        client.grow(3, &grow_request(timeout, twice));
 
         for version in 0..=2 {
             for topics in [Some(&[("t", &[0][..])][..]), Some(&[]), None] {
-                pair.elect(version, &elect_leaders_request(timeout, 0, topics));
+                client.elect(version, &elect_leaders_request(timeout, 0, topics));
             }
         }
-        pair.elect(2, &elect_leaders_request(timeout, 7, Some(&[("t", &[0])])));
+        client.elect(2, &elect_leaders_request(timeout, 7, Some(&[("t", &[0])])));
 
         for version in 0..=1 {
             let move_to_1 = reassignment_request(timeout, &[("t", &[(0, Some(&[1]))])]);
-            pair.reassign(version, &move_to_1);
-            pair.reassign(version, &reassignment_request(timeout, &[]));
+            client.reassign(version, &move_to_1);
+            client.reassign(version, &reassignment_request(timeout, &[]));
         }
         let request = ListPartitionReassignmentsRequest::default()
             .with_timeout_ms(timeout)
             .with_topics(None);
-        pair.compare_responses(0, &request, |_| Vec::<()>::new());
+        client.call(0, &request, |_| Vec::<()>::new());
         let request = UpdateFeaturesRequest::default().with_timeout_ms(timeout);
-        pair.update(1, &request);
+        client.update(1, &request);
     }
     // The topic still exists and still has one partition.
-    pair.grow(3, &grow_request(10_000, vec![grow_to("t", 1, None)]));
-    pair.create(7, &create_request(10_000, vec![new_topic("new")]));
-    pair.assert_no_differences();
+    client.grow(3, &grow_request(10_000, vec![grow_to("t", 1, None)]));
+    client.create(7, &create_request(10_000, vec![new_topic("new")]));
 }
 
 #[test]
 fn invalid_controller_requests_get_the_error_messages_of_kafka() {
+    assert_same_responses("controller_invalid_requests", send_invalid_requests);
+}
+
+fn send_invalid_requests(client: &mut Client) {
     const TIME: i32 = 10_000;
-    let mut pair = BrokerPair::start();
     let create_one = |topic| create_request(TIME, vec![topic]);
     let assigned = |partitions: &[(i32, &[i32])]| {
         let assignments = partitions.iter().map(|(index, ids)| {
@@ -307,7 +311,7 @@ fn invalid_controller_requests_get_the_error_messages_of_kafka() {
             .with_value(value.map(str_bytes))
     };
     let topics = ["t", "u", "u", "u"].map(new_topic).to_vec();
-    pair.create(7, &create_request(TIME, topics));
+    client.create(7, &create_request(TIME, topics));
     for topic in [
         new_topic(""),
         new_topic("a b"),
@@ -336,11 +340,11 @@ fn invalid_controller_requests_get_the_error_messages_of_kafka() {
         assigned(&[(0, &[1])]).with_replication_factor(1),
     ] {
         let request = create_one(topic);
-        pair.create(7, &request);
-        pair.create(4, &request.clone().with_validate_only(true));
+        client.create(7, &request);
+        client.create(4, &request.clone().with_validate_only(true));
     }
     let both = vec![new_topic("v"), new_topic("t")];
-    pair.create(7, &create_request(TIME, both).with_validate_only(true));
+    client.create(7, &create_request(TIME, both).with_validate_only(true));
 
     for topics in [
         vec![grow_to("t", 1, None)],
@@ -361,7 +365,7 @@ fn invalid_controller_requests_get_the_error_messages_of_kafka() {
         ],
     ] {
         for version in [1, 3] {
-            pair.grow(version, &grow_request(TIME, topics.clone()));
+            client.grow(version, &grow_request(TIME, topics.clone()));
         }
     }
 
@@ -371,7 +375,7 @@ fn invalid_controller_requests_get_the_error_messages_of_kafka() {
         None,
     ] {
         for (version, kind) in [(0, 0), (1, 0), (2, 0), (2, 1), (1, 7), (2, -1)] {
-            pair.elect(version, &elect_leaders_request(TIME, kind, topics));
+            client.elect(version, &elect_leaders_request(TIME, kind, topics));
         }
     }
 
@@ -391,9 +395,9 @@ fn invalid_controller_requests_get_the_error_messages_of_kafka() {
                 ("t", &[]),
             ],
         );
-        pair.reassign(0, &request);
-        pair.reassign(1, &request);
-        pair.reassign(1, &request.with_allow_replication_factor_change(false));
+        client.reassign(0, &request);
+        client.reassign(1, &request);
+        client.reassign(1, &request.with_allow_replication_factor_change(false));
     }
     for topics in [None, Some(vec![]), Some(vec!["t", "nobody"])] {
         let topic = |name: &str| {
@@ -403,7 +407,7 @@ fn invalid_controller_requests_get_the_error_messages_of_kafka() {
         };
         let topics = topics.map(|names: Vec<&str>| names.into_iter().map(topic).collect());
         let request = ListPartitionReassignmentsRequest::default().with_topics(topics);
-        pair.compare_responses(0, &request, |_| Vec::<()>::new());
+        client.call(0, &request, |_| Vec::<()>::new());
     }
 
     for (name, level, kind) in [
@@ -436,7 +440,7 @@ fn invalid_controller_requests_get_the_error_messages_of_kafka() {
             .with_feature_updates(vec![update])
             .with_validate_only(true);
         for version in [1, 2] {
-            pair.update(version, &request);
+            client.update(version, &request);
         }
     }
     let names = [
@@ -454,11 +458,11 @@ fn invalid_controller_requests_get_the_error_messages_of_kafka() {
     for count in 1..=names.len() {
         let updates = updates[..count].to_vec();
         let request = UpdateFeaturesRequest::default().with_feature_updates(updates);
-        pair.update(2, &request);
+        client.update(2, &request);
     }
 
     let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(9));
-    pair.compare_responses(0, &request, |_| Vec::<()>::new());
+    client.call(0, &request, |_| Vec::<()>::new());
 
     for topics in [
         vec![by_name(""), by_name("nobody"), by_id(7)],
@@ -473,10 +477,9 @@ fn invalid_controller_requests_get_the_error_messages_of_kafka() {
         ],
         vec![by_name("t").with_topic_id(Uuid::from_u128(9)), by_name("t")],
     ] {
-        pair.delete(6, &delete_request(TIME, topics));
+        client.delete(6, &delete_request(TIME, topics));
     }
     for version in [1, 5] {
-        pair.delete(version, &delete_names(TIME, &["", "nobody", "a", "a"]));
+        client.delete(version, &delete_names(TIME, &["", "nobody", "a", "a"]));
     }
-    pair.assert_no_differences();
 }

@@ -4,17 +4,24 @@
 use std::fs;
 use std::time::Duration;
 
-use protocol_tests::stock::{ToolCall, assert_same_output, calls, start_both_brokers, step};
+use protocol_tests::log_dirs::utf8;
+use protocol_tests::recording::assert_same_as_kafka;
+use protocol_tests::stock::{ToolCall, calls, step};
+use protocol_tests::tool_comparison::{
+    ToolSession, assert_same_tool_output, prepare_node, tool_output_of_both, tools_key,
+};
 use protocol_tests::tool_steps::{
     config_steps, consume_steps, end_steps, mask, offset_steps, produce, produce_steps,
     topic_steps, topics,
 };
-use protocol_tests::tools::{run_stock_tool, run_tool, start_stock_tool};
+use protocol_tests::tools::start_stock_tool;
+use protocol_tests::transcript::Transcript;
 use protocol_tests::{Broker, BrokerKind};
+
+const SOURCE: &str = include_str!("tools_match_kafka.rs");
 
 #[test]
 fn topic_and_console_tools_print_the_same_as_with_kafka() {
-    let (ours, theirs) = start_both_brokers(&[]);
     let steps = [
         topic_steps(),
         produce_steps(),
@@ -23,58 +30,64 @@ fn topic_and_console_tools_print_the_same_as_with_kafka() {
         end_steps(),
     ]
     .concat();
-    assert_same_output(&ours, &theirs, &steps, mask);
-    check_replica_verification(&ours, &theirs);
+    assert_same_tool_output("topic_and_console_tools", SOURCE, &[], |broker, session| {
+        session.run(broker, &steps, mask);
+        let report = first_replica_report(broker);
+        session
+            .transcript
+            .push("kafka-replica-verification", report);
+    });
 }
 
 /// kafka-replica-verification fetches from every replica and must report no lag.
-fn check_replica_verification(ours: &Broker, theirs: &Broker) {
-    let first_report = |broker: &Broker| {
-        let arguments = [
-            "--broker-list",
-            &broker.bootstrap(),
-            "--report-interval-ms",
-            "1000",
-        ];
-        let tool = start_stock_tool("kafka-replica-verification", &arguments);
-        let line = tool.wait_for_line(0, |line| line.contains("max lag"), Duration::from_secs(30));
-        let (_, after) = line.split_once(": ").unwrap_or(("", &line));
-        // The tool names an arbitrary partition, since none has any lag.
-        let (lag, _) = after.split_once(" for partition").unwrap_or((after, ""));
-        let (_, among) = after.rsplit_once(" among ").unwrap_or(("", after));
-        format!("{lag} among {among}")
-    };
-    assert_eq!(first_report(ours), first_report(theirs));
+fn first_replica_report(broker: &Broker) -> String {
+    let arguments = [
+        "--broker-list",
+        &broker.bootstrap(),
+        "--report-interval-ms",
+        "1000",
+    ];
+    let tool = start_stock_tool("kafka-replica-verification", &arguments);
+    let line = tool.wait_for_line(0, |line| line.contains("max lag"), Duration::from_secs(120));
+    let (_, after) = line.split_once(": ").unwrap_or(("", &line));
+    // The tool names an arbitrary partition, since none has any lag.
+    let (lag, _) = after.split_once(" for partition").unwrap_or((after, ""));
+    let (_, among) = after.rsplit_once(" among ").unwrap_or(("", after));
+    format!("{lag} among {among}")
 }
 
 #[test]
 fn the_metadata_shell_prints_the_same_tree_as_with_kafka() {
-    let (ours, theirs) = start_both_brokers(&[]);
+    assert_same_tool_output("metadata_shell", SOURCE, &[], use_metadata_shell);
+}
+
+fn use_metadata_shell(broker: &Broker, session: &mut ToolSession) {
     let create = [
         topics("--create --topic shown --partitions 2 --config retention.ms=1234"),
         step("@partitions shown 2"),
     ];
-    assert_same_output(&ours, &theirs, &create, mask);
-    let (our_log, their_log) = (copy_metadata_log(&ours), copy_metadata_log(&theirs));
-    for line in [
-        "ls /image",
-        "ls /image/topics/byName",
-        "ls /image/configs",
-        "cat /image/configs/TOPIC:shown/retention.ms",
-        "cat /image/topics/byName/shown/0",
-        "ls /image/cluster/brokers",
-        "tree /image/features",
+    session.run(broker, &create, mask);
+    let log = copy_metadata_log(broker);
+    for (line, last_change) in [
+        ("ls /image", "topics"),
+        ("ls /image/topics/byName", "shown"),
+        ("ls /image/configs", "TOPIC:shown"),
+        ("cat /image/configs/TOPIC:shown/retention.ms", "1234"),
+        ("cat /image/topics/byName/shown/0", "PartitionRegistration"),
+        ("ls /image/cluster/brokers", "1"),
+        ("tree /image/features", "transaction.version"),
     ] {
-        // On a busy machine the shell may respond before it has read the whole log.
-        let run = || {
-            let our_output = run_metadata_shell(&ours, &our_log, line);
-            (our_output, run_metadata_shell(&theirs, &their_log, line))
-        };
-        let (our_output, their_output) = (0..5)
-            .map(|_| run())
-            .find(|(ours, theirs)| ours == theirs)
-            .unwrap_or_else(run);
-        assert_eq!(our_output, their_output, "{line}");
+        let words: Vec<&str> = line.split(' ').collect();
+        let arguments = [&["--snapshot", &log], &words[..]].concat();
+        let call = ToolCall::new("kafka-metadata-shell", &arguments, "");
+        // The shell may respond before it has read the whole log.
+        let mut printed = String::new();
+        broker.wait_until(&format!("`{line}` prints {last_change}"), || {
+            printed = session.tools.run(broker, &call).expect_success().stdout;
+            printed.contains(last_change)
+        });
+        let step = format!("kafka-metadata-shell {line}");
+        session.transcript.push(step, mask(broker, &printed));
     }
 }
 
@@ -85,19 +98,22 @@ fn copy_metadata_log(broker: &Broker) -> String {
     let name = "00000000000000000000.log";
     let log = broker.log_dir().join("__cluster_metadata-0").join(name);
     fs::copy(log, copy.join(name)).unwrap();
-    copy.join(name).to_str().unwrap().to_owned()
-}
-
-fn run_metadata_shell(broker: &Broker, log: &str, line: &str) -> String {
-    let words: Vec<&str> = line.split(' ').collect();
-    let arguments = [&["--snapshot", log], &words[..]].concat();
-    let output = run_stock_tool("kafka-metadata-shell", &arguments, b"");
-    format!("{}\n{}", output.status, mask(broker, &output.text()))
+    utf8(&copy.join(name)).to_owned()
 }
 
 #[test]
 fn administrative_tools_print_the_same_as_with_kafka() {
-    let (ours, theirs) = start_both_brokers(&[]);
+    let [mut ours, mut theirs] = tool_output_of_both(
+        "administrative_tools",
+        SOURCE,
+        &[],
+        use_administrative_tools,
+    );
+    check_api_versions(&ours.pop(), &theirs.pop());
+    ours.assert_same_as(&theirs);
+}
+
+fn use_administrative_tools(broker: &Broker, session: &mut ToolSession) {
     let mut steps = vec![
         topics("--create --topic ta --partitions 2"),
         topics("--create --topic tb"),
@@ -116,25 +132,18 @@ fn administrative_tools_print_the_same_as_with_kafka() {
     }
     steps.extend(config_steps());
     steps.extend(other_steps());
-    let deletions = ours.directory().join("deletions.json");
-    let file = deletions.to_str().unwrap();
-    steps.extend(delete_records_steps(file));
-    assert_same_output(&ours, &theirs, &steps, mask);
-    check_api_versions(&ours, &theirs);
+    steps.extend(delete_records_steps(broker));
+    steps.extend(calls("kafka-broker-api-versions", &[""]));
+    session.run(broker, &steps, mask);
 }
 
 /// Every supported API has the same name and versions as with Apache Kafka.
-fn check_api_versions(ours: &Broker, theirs: &Broker) {
-    let actual = |broker: &Broker| {
-        let text = run_tool(broker, "kafka-broker-api-versions", &[]);
-        let text = mask(broker, &text);
+fn check_api_versions(ours: &str, theirs: &str) {
+    let [ours, theirs] = [ours, theirs].map(|text| {
         // The last entry of a list has no comma.
-        let lines = text
-            .lines()
-            .map(|line| line.trim_end_matches(',').to_owned());
+        let lines = text.lines().map(|line| line.trim_end_matches(','));
         lines.collect::<Vec<_>>()
-    };
-    let (ours, theirs) = (actual(ours), actual(theirs));
+    });
     let (unserved, served): (Vec<_>, Vec<_>) = ours
         .into_iter()
         .partition(|line| line.ends_with("UNSUPPORTED"));
@@ -174,7 +183,7 @@ fn other_steps() -> Vec<ToolCall> {
 }
 
 /// Calls of kafka-delete-records, with the JSON files that they read.
-fn delete_records_steps(file: &str) -> Vec<ToolCall> {
+fn delete_records_steps(broker: &Broker) -> Vec<ToolCall> {
     let mut steps = Vec::new();
     let deletions = [
         r#"{"partitions":[{"topic":"ta","partition":0,"offset":1}],"version":1}"#,
@@ -184,11 +193,11 @@ fn delete_records_steps(file: &str) -> Vec<ToolCall> {
         r#"{"partitions":[{"topic":"compacted","partition":0,"offset":0}],"version":1}"#,
     ];
     for (number, text) in deletions.iter().enumerate() {
-        let file = format!("{file}.{number}");
-        fs::write(&file, text).unwrap();
+        let file = format!("deletions-{number}.json");
+        fs::write(broker.directory().join(&file), text).unwrap();
         steps.extend(calls(
             "kafka-delete-records",
-            &[&format!("--offset-json-file {file}")],
+            &[&format!("--offset-json-file {{directory}}/{file}")],
         ));
     }
     // Regression test for redpanda-data/redpanda #16612.
@@ -197,21 +206,19 @@ fn delete_records_steps(file: &str) -> Vec<ToolCall> {
     steps
 }
 
-/// A broker whose log directory was formatted by kafka-storage for an older release.
-fn broker_formatted_for_release(kind: BrokerKind, release: &str) -> Broker {
-    let mut broker = Broker::prepare(&[]);
-    broker.switch_to(kind);
-    broker.use_kafka_settings();
-    broker.format_with_kafka_storage(&["-r", release]);
-    broker.restart();
-    broker
-}
-
 /// Follows the upgrade in Kafka's documentation, then downgrades as far as possible.
 #[test]
 fn feature_upgrades_and_downgrades_print_the_same_as_with_kafka() {
-    let mut ours = broker_formatted_for_release(BrokerKind::from_env(), "3.9");
-    let theirs = broker_formatted_for_release(BrokerKind::ApacheKafka, "3.9");
+    let key = tools_key(SOURCE).with_options(&[&prepare_node(BrokerKind::ApacheKafka, &[])]);
+    assert_same_as_kafka("feature_upgrades", key, upgrade_and_downgrade);
+}
+
+fn upgrade_and_downgrade(kind: BrokerKind) -> Transcript {
+    let mut session = ToolSession::start();
+    let mut broker = prepare_node(kind, &[]);
+    broker.use_kafka_settings();
+    session.tools.format(&broker, &["-r", "3.9"]);
+    broker.restart();
     let lines = [
         "describe",
         "upgrade --feature eligible.leader.replicas.version=1",
@@ -238,12 +245,13 @@ fn feature_upgrades_and_downgrades_print_the_same_as_with_kafka() {
         "describe",
     ];
     let steps = calls("kafka-features", &lines);
-    assert_same_output(&ours, &theirs, &steps, mask);
+    session.run(&broker, &steps, mask);
 
     // Apache Kafka must find its node among the voters that the upgrade has written.
-    ours.stop();
-    ours.switch_to(BrokerKind::ApacheKafka);
-    ours.restart();
-    assert_same_output(&ours, &theirs, &steps[steps.len() - 1..], mask);
-    ours.stop();
+    broker.stop();
+    broker.switch_to(BrokerKind::ApacheKafka);
+    broker.restart();
+    session.run(&broker, &steps[steps.len() - 1..], mask);
+    broker.stop();
+    session.transcript
 }

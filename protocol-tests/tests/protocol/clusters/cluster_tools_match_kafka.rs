@@ -2,25 +2,32 @@
 
 use std::time::Duration;
 
+use kafka_protocol::messages::DescribeClusterRequest;
 use protocol_tests::cluster::{Cluster, Roles};
-use protocol_tests::stock::{ToolCall, assert_same_output, calls, mask_after, mask_broker, step};
+use protocol_tests::recording::assert_same_as_kafka;
+use protocol_tests::stock::{ToolCall, calls, mask_after, mask_broker, step};
+use protocol_tests::tool_comparison::{ToolSession, tools_key};
 use protocol_tests::tools::start_stock_tool;
+use protocol_tests::transcript::Transcript;
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, BrokerKind};
 
 #[test]
 fn tools_print_the_same_while_a_broker_stops_returns_and_is_removed() {
-    let mut clusters = [BrokerKind::from_env(), BrokerKind::ApacheKafka].map(start);
+    let kafka = prepare(BrokerKind::ApacheKafka);
+    let key = tools_key(include_str!("cluster_tools_match_kafka.rs"))
+        .with_options(&[1, 2, 3].map(|id| kafka.node(id)));
+    assert_same_as_kafka("cluster_tools", key, stop_restart_and_remove_a_broker);
+}
+
+fn stop_restart_and_remove_a_broker(kind: BrokerKind) -> Transcript {
+    let mut session = ToolSession::start();
+    let mut cluster = start(kind);
     let quorum = calls(
         "kafka-metadata-quorum",
         &["describe --status", "describe --replication"],
     );
-    assert_same_output(
-        clusters[0].node(1),
-        clusters[1].node(1),
-        &quorum,
-        |_, text| without_numbers(text),
-    );
+    session.run(cluster.node(1), &quorum, |_, text| without_numbers(text));
     let endpoints = step(
         "kafka-cluster list-endpoints --bootstrap-server {bootstrap} --include-fenced-brokers",
     );
@@ -55,28 +62,25 @@ fn tools_print_the_same_while_a_broker_stops_returns_and_is_removed() {
         "kafka-topics",
         &["--create --topic four --replication-factor 4"],
     );
-    compare(
-        &clusters,
-        &[&topics[..], &features, &directories, &creation].concat(),
-    );
+    let steps = [&topics[..], &features, &directories, &creation].concat();
+    run(&mut session, &cluster, &steps);
 
-    clusters.iter_mut().for_each(stop_third_node);
-    compare(
-        &clusters,
-        &[&topics[..], &elections, std::slice::from_ref(&endpoints)].concat(),
-    );
+    stop_third_node(&mut cluster);
+    let steps = [&topics[..], &elections, std::slice::from_ref(&endpoints)].concat();
+    run(&mut session, &cluster, &steps);
 
-    for cluster in &mut clusters {
-        cluster.restart(3);
-        cluster.wait_until_in_sync("t");
-        cluster.wait_until_in_sync("single");
-    }
-    compare(&clusters, &elections);
+    cluster.restart(3);
+    cluster.wait_until_in_sync("t");
+    cluster.wait_until_in_sync("single");
+    run(&mut session, &cluster, &elections);
+    cluster.wait_for_partitions("t", |all| all[1].leader == 3);
 
-    clusters.iter_mut().for_each(stop_third_node);
+    stop_third_node(&mut cluster);
     let unregister = step("kafka-cluster unregister --bootstrap-server {bootstrap} --id 3");
-    compare(&clusters, &[unregister.clone(), unregister]);
-    compare(&clusters, &[endpoints, topics[0].clone()]);
+    run(&mut session, &cluster, &[unregister.clone(), unregister]);
+    wait_for_two_brokers(&cluster, true);
+    run(&mut session, &cluster, &[endpoints, topics[0].clone()]);
+    session.transcript
 }
 
 #[test]
@@ -101,8 +105,13 @@ fn replica_verification_finds_equal_replicas() {
     assert!(!tool.output().contains("match"), "{}", tool.output());
 }
 
+fn prepare(kind: BrokerKind) -> Cluster {
+    Cluster::prepare(&[(kind, Roles::Both); 3], &[])
+}
+
 fn start(kind: BrokerKind) -> Cluster {
-    let cluster = Cluster::start(&[(kind, Roles::Both); 3], &[]);
+    let mut cluster = prepare(kind);
+    cluster.start_all();
     cluster.create_topic_on(
         "t",
         &[&[1, 2, 3], &[3, 1, 2]],
@@ -116,14 +125,24 @@ fn stop_third_node(cluster: &mut Cluster) {
     cluster.stop(3);
     cluster.active_controller();
     cluster.wait_for_partitions("t", |all| all.iter().all(|it| it.isr == [1, 2]));
+    wait_for_two_brokers(cluster, false);
+}
+
+/// A tool may ask any broker, so both must have the change.
+fn wait_for_two_brokers(cluster: &Cluster, include_fenced: bool) {
+    let request = DescribeClusterRequest::default().with_include_fenced_brokers(include_fenced);
+    for id in [1, 2] {
+        cluster.wait_until("the third broker is not listed", || {
+            let response = cluster.try_call(id, 2, &request);
+            response.is_some_and(|it| it.brokers.len() == 2)
+        });
+    }
 }
 
 #[track_caller]
-fn compare(clusters: &[Cluster; 2], steps: &[ToolCall]) {
+fn run(session: &mut ToolSession, cluster: &Cluster, steps: &[ToolCall]) {
     let normalize = |_: &Broker, text: &str| {
-        let nodes = clusters
-            .iter()
-            .flat_map(|cluster| (1..=3).map(|id| cluster.node(id)));
+        let nodes = (1..=3).map(|id| cluster.node(id));
         let text = nodes.fold(text.to_owned(), |text, node| mask_broker(node, &text));
         let text = mask_after(&mask_after(&text, "TopicId: "), "Epoch: ");
         // Lines of the tool's log begin with the time.
@@ -131,7 +150,7 @@ fn compare(clusters: &[Cluster; 2], steps: &[ToolCall]) {
         lines.sort_unstable();
         lines.join("\n")
     };
-    assert_same_output(clusters[0].node(1), clusters[1].node(1), steps, normalize);
+    session.run(cluster.node(1), steps, normalize);
 }
 
 /// Leaders, offsets and times differ between any two quorums.

@@ -11,7 +11,9 @@ use protocol_tests::BrokerKind;
 use protocol_tests::broker::CLUSTER_ID;
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::random::SeededRandom;
+use protocol_tests::recording::{Key, assert_same_as_kafka};
 use protocol_tests::stock::mask_after;
+use protocol_tests::transcript::Transcript;
 use protocol_tests::wire::{
     Connection, api_versions, create_topics, frame, metadata, str_bytes, topic_name,
 };
@@ -19,18 +21,10 @@ use uuid::Uuid;
 
 #[test]
 fn requests_of_brokers_get_the_responses_of_kafka() {
-    let [ours, theirs] =
-        [BrokerKind::from_env(), BrokerKind::ApacheKafka].map(|kind| record(kind).1.responses);
-    let differences: Vec<_> = ours
-        .iter()
-        .zip(&theirs)
-        .enumerate()
-        .filter(|(_, (a, b))| a != b)
-        .collect();
-    assert!(
-        differences.is_empty(),
-        "Barnabas, then Kafka: {differences:#?}"
-    );
+    let key = Key::of_kafka()
+        .with_source(include_str!("controller_listener_matches_kafka.rs"))
+        .with_options(&[prepare(BrokerKind::ApacheKafka).node(1)]);
+    assert_same_as_kafka("controller_listener", key, |kind| record(kind).1.responses);
 }
 
 #[test]
@@ -75,20 +69,25 @@ fn changed_requests_of_brokers_leave_a_log_that_starts_again() {
     cluster.active_controller();
 }
 
-/// Starts a controller and sends all requests to it.
-fn record(kind: BrokerKind) -> (Cluster, Recorder) {
-    let cluster = Cluster::start(
+fn prepare(kind: BrokerKind) -> Cluster {
+    Cluster::prepare(
         &[(kind, Roles::Controller)],
         &[
             ("broker.session.timeout.ms", "600000"),
             ("broker.heartbeat.interval.ms", "60000"),
         ],
-    );
+    )
+}
+
+/// Starts a controller and sends all requests to it.
+fn record(kind: BrokerKind) -> (Cluster, Recorder) {
+    let mut cluster = prepare(kind);
+    cluster.start_all();
     let port = cluster.node(cluster.active_controller()).controller_port();
     let mut client = Recorder {
         connection: Connection::open_to_port(port),
         requests: Vec::new(),
-        responses: Vec::new(),
+        responses: Transcript::default(),
     };
     cluster.wait_until("the controller has its features", || {
         client
@@ -110,7 +109,7 @@ fn record(kind: BrokerKind) -> (Cluster, Recorder) {
 struct Recorder {
     requests: Vec<Vec<u8>>,
     connection: Connection,
-    responses: Vec<String>,
+    responses: Transcript,
 }
 
 impl Recorder {
@@ -119,6 +118,7 @@ impl Recorder {
         self.requests.push(frame(version, 1, request));
         let variable = ["broker_epoch: ", "topic_id: ", "port: ", "high_watermark: "];
         self.responses.push(
+            format!("request {}: API {} v{version}", self.requests.len(), R::KEY),
             variable
                 .iter()
                 .fold(format!("{response:?}"), |text, it| mask_after(&text, it)),
@@ -253,7 +253,8 @@ impl Recorder {
             .with_request_principal(Some(Bytes::from_static(b"\0\0\x05User\x04ann\0\0")))
             .with_client_host_address(Bytes::from_static(&[127, 0, 0, 1]));
         let inner = self.connection.call(0, &envelope).response_data;
-        self.responses.push(format!("{:?}", inner.unwrap()));
+        let inner = format!("{:?}", inner.unwrap());
+        self.responses.push("a forwarded DeleteTopics", inner);
         self.vary(
             0,
             &envelope,

@@ -4,18 +4,30 @@
 use std::fs;
 
 use nix::sys::signal::Signal;
+use protocol_tests::Broker;
 use protocol_tests::group_steps::{
     DELETIONS, DESCRIPTIONS, LIMIT, LISTS, RESETS, SETTINGS, groups, mask, start_reader,
     topics_with_records,
 };
-use protocol_tests::stock::{assert_same_output, calls, start_both_brokers};
+use protocol_tests::stock::{calls, step_with_input};
+use protocol_tests::tool_comparison::{ToolSession, assert_same_tool_output};
+use protocol_tests::wire::Connection;
+
+const SOURCE: &str = include_str!("group_tools_match_kafka.rs");
 
 #[test]
 fn group_tools_print_the_same_for_empty_groups_as_with_kafka() {
-    let (ours, theirs) = start_both_brokers(SETTINGS);
-    for broker in [&ours, &theirs] {
-        fs::write(broker.directory().join("offsets.csv"), "tb,0,3\n").unwrap();
-    }
+    assert_same_tool_output("tools_for_empty_groups", SOURCE, SETTINGS, use_empty_groups);
+}
+
+fn use_empty_groups(broker: &Broker, session: &mut ToolSession) {
+    fs::write(broker.directory().join("offsets.csv"), "tb,0,3\n").unwrap();
+    // A consumer commits when it ends. Commits by time would add records to __consumer_offsets.
+    let consume = |options: &str| {
+        let member = "--topic tb --group cg --consumer-property auto.commit.interval.ms=3600000";
+        calls("kafka-console-consumer", &[&format!("{member} {options}")])
+    };
+    let producer = "kafka-console-producer --bootstrap-server {bootstrap} --topic tb";
     let all = [
         topics_with_records(),
         groups(&[
@@ -23,13 +35,10 @@ fn group_tools_print_the_same_for_empty_groups_as_with_kafka() {
             "--describe --group missing",
             "--describe --all-groups",
         ]),
-        calls(
-            "kafka-console-consumer",
-            &[
-                "--topic tb --group cg --from-beginning --max-messages 4",
-                "--topic tb --group cg --timeout-ms 2000",
-            ],
-        ),
+        consume("--from-beginning --max-messages 4"),
+        // The next member continues at the committed offset.
+        vec![step_with_input(producer, "five\n")],
+        consume("--from-beginning --max-messages 1"),
         calls("kafka-groups", &GROUP_LISTS),
         groups(&LISTS),
         groups(&DESCRIPTIONS),
@@ -42,9 +51,9 @@ fn group_tools_print_the_same_for_empty_groups_as_with_kafka() {
         calls("kafka-streams-application-reset", &STREAMS_RESETS),
         groups(&DELETIONS),
         calls("kafka-groups", &["--list"]),
-        calls("kafka-console-consumer", &FORMATTERS),
     ];
-    assert_same_output(&ours, &theirs, &all.concat(), mask);
+    session.run(broker, &all.concat(), mask);
+    read_consumer_offsets(broker, session);
 }
 
 const GROUP_LISTS: [&str; 6] = [
@@ -64,18 +73,30 @@ const STREAMS_RESETS: [&str; 3] = [
 
 /// Kafka's formatters can read __consumer_offsets. A consumer with a group would add records
 /// to the topic, so these have a partition.
-const FORMATTERS: [&str; 2] = [
-    "--topic __consumer_offsets --partition 0 --offset earliest --timeout-ms 1500 --formatter \
-     org.apache.kafka.tools.consumer.OffsetsMessageFormatter",
-    "--topic __consumer_offsets --partition 0 --offset earliest --timeout-ms 1500 --formatter \
-     org.apache.kafka.tools.consumer.GroupMetadataMessageFormatter",
-];
+fn read_consumer_offsets(broker: &Broker, session: &mut ToolSession) {
+    let records = Connection::open(broker).end_offset("__consumer_offsets", 0);
+    for formatter in ["OffsetsMessageFormatter", "GroupMetadataMessageFormatter"] {
+        let line = format!(
+            "--topic __consumer_offsets --partition 0 --offset earliest --max-messages {records} \
+             --formatter org.apache.kafka.tools.consumer.{formatter}"
+        );
+        session.run(broker, &calls("kafka-console-consumer", &[&line]), mask);
+    }
+}
 
 #[test]
 fn group_tools_print_the_same_for_active_groups_as_with_kafka() {
-    let (ours, theirs) = start_both_brokers(SETTINGS);
-    assert_same_output(&ours, &theirs, &topics_with_records(), mask);
-    let members = [&ours, &theirs].map(|broker| start_reader(broker, "classic"));
+    assert_same_tool_output(
+        "tools_for_active_groups",
+        SOURCE,
+        SETTINGS,
+        use_active_group,
+    );
+}
+
+fn use_active_group(broker: &Broker, session: &mut ToolSession) {
+    session.run(broker, &topics_with_records(), mask);
+    let member = start_reader(broker, "classic");
     let all = [
         groups(&[
             "--list --state",
@@ -90,6 +111,11 @@ fn group_tools_print_the_same_for_active_groups_as_with_kafka() {
             "--group active --reset-offsets --topic tb --to-earliest --execute",
         ]),
         calls("kafka-groups", &["--list"]),
+    ];
+    session.run(broker, &all.concat(), mask);
+    // The forced reset removes the member, which would otherwise join again at any moment.
+    member.signal(Signal::SIGSTOP);
+    let all = [
         calls(
             "kafka-streams-application-reset",
             &[
@@ -99,15 +125,22 @@ fn group_tools_print_the_same_for_active_groups_as_with_kafka() {
         ),
         groups(&["--describe --group active --state"]),
     ];
-    assert_same_output(&ours, &theirs, &all.concat(), mask);
-    drop(members);
+    session.run(broker, &all.concat(), mask);
 }
 
 #[test]
 fn group_tools_print_the_same_for_consumer_protocol_groups_as_with_kafka() {
-    let (ours, theirs) = start_both_brokers(SETTINGS);
-    assert_same_output(&ours, &theirs, &topics_with_records(), mask);
-    let members = [&ours, &theirs].map(|broker| start_reader(broker, "consumer"));
+    assert_same_tool_output(
+        "tools_for_consumer_protocol_groups",
+        SOURCE,
+        SETTINGS,
+        use_consumer_protocol_group,
+    );
+}
+
+fn use_consumer_protocol_group(broker: &Broker, session: &mut ToolSession) {
+    session.run(broker, &topics_with_records(), mask);
+    let member = start_reader(broker, "consumer");
     let all = [
         groups(&[
             "--list --state",
@@ -140,11 +173,9 @@ fn group_tools_print_the_same_for_consumer_protocol_groups_as_with_kafka() {
             &["--application-id active --input-topics tb"],
         ),
     ];
-    assert_same_output(&ours, &theirs, &all.concat(), mask);
-    for member in members {
-        member.signal(Signal::SIGTERM);
-        member.wait_for_exit(LIMIT);
-    }
+    session.run(broker, &all.concat(), mask);
+    member.signal(Signal::SIGTERM);
+    member.wait_for_exit(LIMIT);
     let after = groups(&[
         "--describe --group active",
         "--describe --group active --members",
@@ -154,7 +185,7 @@ fn group_tools_print_the_same_for_consumer_protocol_groups_as_with_kafka() {
         "--group active --delete",
         "--list",
     ]);
-    assert_same_output(&ours, &theirs, &after, mask);
+    session.run(broker, &after, mask);
 }
 
 const GROUP_CONFIGS: [&str; 10] = [

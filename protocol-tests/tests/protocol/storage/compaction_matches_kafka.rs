@@ -1,18 +1,26 @@
 //! Barnabas and Apache Kafka 4.1.2 compact copies of the same log directory. The remaining batches
 //! must be equal, and kafka-dump-log must find no error. A second log directory has record formats
 //! from before Kafka 0.11, written by Kafka's own classes.
+//!
+//! Only Kafka's side of the second is recorded. The first has transaction markers with the current
+//! time, and producers that would expire, so it is another one in each run.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use kafka_protocol::messages::OffsetFetchRequest;
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
+use kafka_protocol::messages::{OffsetCommitRequest, OffsetFetchRequest};
 use protocol_tests::log_dirs::{compacted_up_to, files_below, paths_in, utf8, with_suffix};
 use protocol_tests::process::run;
-use protocol_tests::tools::{
-    kcat, run_java_source_without_broker, run_python_script, run_stock_tool, run_tool,
-};
+use protocol_tests::recording::{Key, assert_same_as_kafka, checksum};
+use protocol_tests::stock::StockTools;
+use protocol_tests::tools::{kcat, run_java_source_without_broker, run_python_script};
+use protocol_tests::transactions::{self, find_coordinator};
+use protocol_tests::transcript::Transcript;
 use protocol_tests::wire::{self, Connection, group_id};
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas, topics};
 
@@ -37,12 +45,17 @@ const SETTINGS: &[(&str, &str)] = &[
     ("log.message.timestamp.after.max.ms", "9223372036854775807"),
 ];
 
-/// A stopped broker of this kind with a copy of a log directory.
-fn broker_with_copy_of(kind: BrokerKind, directory: &Path, is_cleaner_enabled: bool) -> Broker {
+fn prepare(kind: BrokerKind, is_cleaner_enabled: bool) -> Broker {
     let mut broker = Broker::prepare(SETTINGS);
     broker.use_kafka_settings();
     broker.switch_to(kind);
     broker.set_option("log.cleaner.enable", &is_cleaner_enabled.to_string());
+    broker
+}
+
+/// A stopped broker of this kind with a copy of a log directory.
+fn broker_with_copy_of(kind: BrokerKind, directory: &Path, is_cleaner_enabled: bool) -> Broker {
+    let broker = prepare(kind, is_cleaner_enabled);
     let mut cp = Command::new("cp");
     cp.arg("-a").arg(directory).arg(broker.log_dir());
     run("cp", &mut cp, b"", LIMIT).expect_success();
@@ -68,11 +81,11 @@ fn partition_dir(broker: &Broker, topic: &str) -> PathBuf {
 }
 
 /// Runs kafka-dump-log on every file of the topics. Fails if it reports an error.
-fn dump_all_topics(broker: &Broker) -> String {
-    dump_topics(broker, &[TOPICS, DUMPED].concat())
+fn dump_all_topics(tools: &mut StockTools, broker: &Broker) -> String {
+    dump_topics(tools, broker, &[TOPICS, DUMPED].concat())
 }
 
-fn dump_topics(broker: &Broker, topics: &[&str]) -> String {
+fn dump_topics(tools: &mut StockTools, broker: &Broker, topics: &[&str]) -> String {
     let mut all = Vec::new();
     for topic in topics {
         let files = paths_in(&partition_dir(broker, topic));
@@ -80,17 +93,15 @@ fn dump_topics(broker: &Broker, topics: &[&str]) -> String {
             all.extend(with_suffix(files.clone(), ending));
         }
     }
-    let names: Vec<&str> = all.iter().filter_map(|path| path.to_str()).collect();
-    let arguments = ["--print-data-log", "--files", &names.join(",")];
-    let dumped = run_stock_tool("kafka-dump-log", &arguments, b"").expect_success();
+    let dumped = tools.try_dump(broker, &["--print-data-log"], &all);
     // Gaps between offsets are normal after compaction.
     let gap = |line: &str| {
         line.starts_with("Non-consecutive offsets in ") || line.contains(" is followed by ")
     };
-    for line in dumped.stderr.lines() {
+    for line in dumped.stderr.lines().chain(dumped.log.lines()) {
         assert!(gap(line), "{line}");
     }
-    let text = dumped.text();
+    let text = dumped.stdout;
     for fault in [
         "Mismatches in",
         "Found timestamp mismatch",
@@ -156,7 +167,7 @@ fn assert_same_lines(ours: &str, theirs: &str) {
 }
 
 /// Compacts copies of a log directory with both brokers and compares the results.
-fn compact_with_both_brokers(directory: &Path) -> (Broker, Broker) {
+fn compact_with_both_brokers(tools: &mut StockTools, directory: &Path) -> (Broker, Broker) {
     let mut pair = [BrokerKind::Barnabas, BrokerKind::ApacheKafka].map(|kind| {
         let mut broker = broker_with_copy_of(kind, directory, true);
         // Without this checkpoint the whole log is compacted again.
@@ -169,7 +180,10 @@ fn compact_with_both_brokers(directory: &Path) -> (Broker, Broker) {
         broker.stop();
     }
     let [ours, theirs] = pair;
-    let (our_text, their_text) = (dump_all_topics(&ours), dump_all_topics(&theirs));
+    let (our_text, their_text) = (
+        dump_all_topics(tools, &ours),
+        dump_all_topics(tools, &theirs),
+    );
     let (our_logs, their_logs) = (compacted_logs_in(&our_text), compacted_logs_in(&their_text));
     assert_same_lines(&our_logs, &their_logs);
     (ours, theirs)
@@ -213,18 +227,10 @@ const GROUP: &str = "old";
 /// The timestamp of the first record in the logs of old formats.
 const OLD_START: i64 = 1_600_000_000_000;
 
-fn start_kafka_without_cleaner() -> Broker {
-    let mut broker = Broker::prepare(SETTINGS);
-    broker.use_kafka_settings();
-    broker.switch_to(BrokerKind::ApacheKafka);
-    broker.set_option("log.cleaner.enable", "false");
-    broker.restart();
-    broker
-}
-
-/// Lets Apache Kafka create a log directory, then replaces the segments by logs of old formats.
+/// Creates a log directory, then replaces the segments by logs of old formats.
 fn create_logs_of_old_formats() -> Broker {
-    let mut origin = start_kafka_without_cleaner();
+    let mut origin = prepare(BrokerKind::Barnabas, false);
+    origin.restart();
     let mut client = Connection::open(&origin);
     let options = [
         ("cleanup.policy", "compact"),
@@ -239,9 +245,7 @@ fn create_logs_of_old_formats() -> Broker {
             partition_dir(&origin, topic).exists()
         });
     }
-    let reset = ["--group", GROUP, "--topic", OLD[0], "--reset-offsets"];
-    let reset = [&reset[..], &["--to-earliest", "--execute"]].concat();
-    run_tool(&origin, "kafka-consumer-groups", &reset);
+    commit_first_offset(&origin, &mut client);
     origin.stop();
     convert_offsets_to_old_format(&origin);
     let written = origin.directory().join("written");
@@ -265,6 +269,19 @@ fn create_logs_of_old_formats() -> Broker {
     origin
 }
 
+fn commit_first_offset(broker: &Broker, client: &mut Connection) {
+    find_coordinator(client, transactions::GROUP, GROUP);
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(wire::topic_name(OLD[0]))
+        .with_partitions(vec![OffsetCommitRequestPartition::default()]);
+    let request = OffsetCommitRequest::default()
+        .with_group_id(group_id(GROUP))
+        .with_topics(vec![topic]);
+    broker.wait_until("the offset is committed", || {
+        client.call(8, &request).topics[0].partitions[0].error_code == 0
+    });
+}
+
 /// Converts the committed offsets of the group to an old format as well.
 fn convert_offsets_to_old_format(broker: &Broker) {
     let mut logs = with_suffix(files_below(&broker.log_dir()), ".log");
@@ -281,71 +298,57 @@ fn convert_offsets_to_old_format(broker: &Broker) {
 }
 
 /// The committed offset of the group, once its coordinator has loaded it.
-fn committed(client: &mut Connection) -> i64 {
+fn committed(broker: &Broker) -> i64 {
+    let mut client = Connection::open(broker);
     let topic = OffsetFetchRequestTopic::default()
         .with_name(wire::topic_name(OLD[0]))
         .with_partition_indexes(vec![0]);
     let request = OffsetFetchRequest::default()
         .with_group_id(group_id(GROUP))
         .with_topics(Some(vec![topic]));
-    let until = Instant::now() + LIMIT;
-    loop {
-        let response = client.call(7, &request);
-        if response.error_code == 0 {
-            return response.topics[0].partitions[0].committed_offset;
-        }
-        assert!(Instant::now() < until, "{response:?}");
-    }
+    broker.wait_until("the coordinator has loaded the group", || {
+        client.call(7, &request).error_code == 0
+    });
+    client.call(7, &request).topics[0].partitions[0].committed_offset
 }
 
-/// The responses that clients get for logs of old formats.
-struct ClientView {
-    /// The fetched bytes, for a Fetch from each offset.
-    bytes: Vec<String>,
-    /// The consumed records, and the results of ListOffsets for several timestamps.
-    records: Vec<String>,
-}
-
-/// The log end offset, once the partition has a leader.
-fn log_end_offset(client: &mut Connection, topic: &str) -> i64 {
-    let until = Instant::now() + LIMIT;
-    loop {
-        let response = client.call(7, &wire::list_offsets(topic, 0, -1));
-        let row = &response.topics[0].partitions[0];
-        if row.error_code == 0 {
-            return row.offset;
-        }
-        assert!(Instant::now() < until, "{topic}: {row:?}");
-    }
-}
-
-fn read_as_client(broker: &Broker) -> ClientView {
+/// The length and the checksum of the bytes that a Fetch from each offset returns.
+fn fetch_from_each_offset(broker: &Broker, topic: &str) -> String {
     let mut client = Connection::open(broker);
-    let (mut bytes, mut records) = (Vec::new(), Vec::new());
-    for topic in OLD {
-        for offset in 0..log_end_offset(&mut client, topic) {
-            let response = client.call(12, &wire::fetch(topic, offset));
-            let partition = &response.responses[0].partitions[0];
-            assert_eq!(partition.error_code, 0, "{topic} {offset}");
-            let fetched = partition.records.clone().unwrap_or_default();
-            bytes.push(format!("{topic} {offset} {fetched:?}"));
-        }
-        let times = (-1..30).map(|step| OLD_START + step * 3500);
-        for time in times.chain([0, OLD_START + 600_000, -3, -2]) {
-            let response = client.call(7, &wire::list_offsets(topic, 0, time));
-            let row = &response.topics[0].partitions[0];
-            assert_eq!(row.error_code, 0, "{topic} {time}");
-            let found = (row.offset, row.timestamp, row.leader_epoch);
-            records.push(format!("{topic} at {time}: {found:?}"));
-        }
-        if !CONSUMED.contains(topic) {
-            continue;
-        }
-        let format = ["-f", "%o %T %k=%s\n", "-Z", "-e", "-q"];
-        let consumed = kcat(broker, &[&["-C", "-t", topic], &format[..]].concat());
-        records.push(format!("{topic}\n{}", String::from_utf8_lossy(&consumed)));
+    let mut lines = String::new();
+    for offset in 0..client.end_offset(topic, 0) {
+        let response = client.call(12, &wire::fetch(topic, offset));
+        let partition = &response.responses[0].partitions[0];
+        assert_eq!(partition.error_code, 0, "{topic} {offset}");
+        let fetched = partition.records.clone().unwrap_or_default();
+        let (length, sum) = (fetched.len(), checksum(&fetched));
+        lines += &format!("{offset}: {length} bytes, checksum {sum:016x}\n");
     }
-    ClientView { bytes, records }
+    lines
+}
+
+/// Adds the results of ListOffsets for several timestamps, and the consumed records.
+fn read_as_client(broker: &Broker, topic: &str, transcript: &mut Transcript) {
+    let mut client = Connection::open(broker);
+    let mut lines = String::new();
+    let times = (-1..30).map(|step| OLD_START + step * 3500);
+    for time in times.chain([0, OLD_START + 600_000, -3, -2]) {
+        let response = client.call(7, &wire::list_offsets(topic, 0, time));
+        let row = &response.topics[0].partitions[0];
+        assert_eq!(row.error_code, 0, "{topic} {time}");
+        let found = (row.offset, row.timestamp, row.leader_epoch);
+        lines += &format!("{time}: {found:?}\n");
+    }
+    transcript.push(format!("ListOffsets of {topic}"), lines);
+    if CONSUMED.contains(&topic) {
+        let format = ["-f", "%o %T %k=%s\n", "-Z", "-e", "-q"];
+        let options = ["-C", "-t", topic, "-X", "fetch.wait.max.ms=20"];
+        let consumed = kcat(broker, &[&options[..], &format].concat());
+        transcript.push(
+            format!("kcat of {topic}"),
+            String::from_utf8_lossy(&consumed),
+        );
+    }
 }
 
 /// The topics that the broker has logged as excluded from compaction, sorted.
@@ -370,43 +373,64 @@ fn uncleanable_topics(broker: &Broker) -> Vec<String> {
 fn old_record_formats_are_served_and_compacted_as_by_kafka() {
     skip_unless_barnabas!();
     let origin = create_logs_of_old_formats();
-    let [ours, theirs] = [BrokerKind::Barnabas, BrokerKind::ApacheKafka].map(|kind| {
-        let mut broker = broker_with_copy_of(kind, &origin.log_dir(), false);
-        broker.restart();
-        assert_eq!(committed(&mut Connection::open(&broker)), 0, "{kind:?}");
-        let before = read_as_client(&broker);
-        broker.stop();
-        broker.set_option("log.cleaner.enable", "true");
-        broker.restart();
-        wait_until_clean(&broker, OLD);
-        broker.wait_until("the other topics are excluded from compaction", || {
-            uncleanable_topics(&broker).len() == UNREADABLE.len()
-        });
-        assert_eq!(uncleanable_topics(&broker), UNREADABLE, "{kind:?}");
-        let after = read_as_client(&broker);
-        broker.stop();
-        // Recompressed batches may have other bytes, so only the records are compared.
-        (broker, [before.bytes, before.records, after.records])
+    let key = Key::of_kafka()
+        .with_source(include_str!("compaction_matches_kafka.rs"))
+        .with_options(&[&prepare(BrokerKind::ApacheKafka, false)]);
+    // The segments are part of the key, since their compressed bytes depend on the machine's zlib.
+    let topics = OLD.iter().chain(UNREADABLE);
+    let files = topics.flat_map(|topic| paths_in(&partition_dir(&origin, topic)));
+    let segments = with_suffix(files.collect(), ".log").into_iter();
+    let key = segments.fold(key, |key, log| key.with_data(std::fs::read(log).unwrap()));
+    assert_same_as_kafka("old_record_formats", key, |kind| {
+        serve_and_compact_old_formats(broker_with_copy_of(kind, &origin.log_dir(), false))
     });
-    for (ours, theirs) in ours.1.iter().zip(&theirs.1) {
-        assert_same_lines(&ours.join("\n"), &theirs.join("\n"));
+}
+
+fn serve_and_compact_old_formats(mut broker: Broker) -> Transcript {
+    let mut tools = StockTools::start();
+    let mut transcript = Transcript::default();
+    broker.restart();
+    assert_eq!(committed(&broker), 0, "{:?}", broker.kind());
+    for topic in OLD {
+        let fetched = fetch_from_each_offset(&broker, topic);
+        transcript.push(format!("Fetch of {topic}"), fetched);
+        read_as_client(&broker, topic, &mut transcript);
     }
-    let text = |broker: &Broker| compacted_logs_in(&dump_topics(broker, OLD));
-    assert_same_lines(&text(&ours.0), &text(&theirs.0));
+    broker.stop();
+
+    broker.set_option("log.cleaner.enable", "true");
+    broker.restart();
+    wait_until_clean(&broker, OLD);
+    broker.wait_until("the other topics are excluded from compaction", || {
+        uncleanable_topics(&broker).len() == UNREADABLE.len()
+    });
+    assert_eq!(uncleanable_topics(&broker), UNREADABLE);
+    for topic in OLD {
+        // Recompressed batches may have other bytes, so only the records are compared.
+        fetch_from_each_offset(&broker, topic);
+        read_as_client(&broker, topic, &mut transcript);
+    }
+    broker.stop();
+    let dumped = dump_topics(&mut tools, &broker, OLD);
+    transcript.push("kafka-dump-log", compacted_logs_in(&dumped));
+    transcript
 }
 
 #[test]
 fn compacted_logs_are_the_same_as_with_kafka() {
     skip_unless_barnabas!();
-    let mut origin = start_kafka_without_cleaner();
+    let tools = &mut StockTools::start();
+    let mut origin = prepare(BrokerKind::ApacheKafka, false);
+    tools.format(&origin, &[]);
+    origin.restart();
     run_python_script("compacted.py", &origin, &["write"]);
     let newest = run_python_script("compacted.py", &origin, &["read"]);
     origin.stop();
     // The first round sets the delete horizon of tombstones and markers, the second removes them,
     // and the third merges segments.
-    let (mut ours, mut theirs) = compact_with_both_brokers(&origin.log_dir());
+    let (mut ours, mut theirs) = compact_with_both_brokers(tools, &origin.log_dir());
     for _ in 0..2 {
-        (ours, theirs) = compact_with_both_brokers(&theirs.log_dir());
+        (ours, theirs) = compact_with_both_brokers(tools, &theirs.log_dir());
     }
     drop(theirs);
     // Barnabas can read the compacted logs, and so can Apache Kafka afterwards.
@@ -418,22 +442,22 @@ fn compacted_logs_are_the_same_as_with_kafka() {
     }
     ours.switch_to(BrokerKind::Barnabas);
     ours.restart();
-    check_compacted_log_remains_usable(ours);
+    check_compacted_log_remains_usable(tools, ours);
 }
 
 /// Writes more records, which must remain after a compaction, a restart, and with Apache Kafka.
-fn check_compacted_log_remains_usable(mut ours: Broker) {
+fn check_compacted_log_remains_usable(tools: &mut StockTools, mut ours: Broker) {
     run_python_script("compacted.py", &ours, &["more"]);
     let newest = run_python_script("compacted.py", &ours, &["read"]);
     wait_until_clean(&ours, TOPICS);
     assert_eq!(run_python_script("compacted.py", &ours, &["read"]), newest);
     ours.stop();
-    dump_all_topics(&ours);
+    dump_all_topics(tools, &ours);
     for kind in [BrokerKind::Barnabas, BrokerKind::ApacheKafka] {
         ours.switch_to(kind);
         ours.restart();
         assert_eq!(run_python_script("compacted.py", &ours, &["read"]), newest);
         ours.stop();
-        dump_all_topics(&ours);
+        dump_all_topics(tools, &ours);
     }
 }

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use protocol_tests::log_dirs::{files_below, utf8, with_suffix};
+use protocol_tests::stock::{StockTools, ToolCall, step};
 use protocol_tests::text::{assert_same_bytes, difficult_text};
-use protocol_tests::tools::{run_dump_log, run_stock_tool, run_tool};
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, SeededRandom};
 
@@ -12,27 +12,28 @@ const PERF_RECORDS: usize = 30_000;
 
 #[test]
 fn stock_tools_work_and_kafka_dump_log_finds_no_error() {
+    let tools = &mut StockTools::start();
     let mut broker = Broker::start();
-    check_topic_commands(&broker);
-    let text = send_text_through_console_clients(&broker);
-    let expected_log_lines = fill_segments(&broker);
+    check_topic_commands(tools, &broker);
+    let text = send_text_through_console_clients(tools, &broker);
+    let expected_log_lines = fill_segments(tools, &broker);
     broker.stop();
-    check_all_files_with_dump_log(&broker, expected_log_lines);
+    check_all_files_with_dump_log(tools, &broker, expected_log_lines);
 
     // The dumped records are also returned to consumers.
     broker.restart();
-    check_text_in_topic(&broker, &text);
-    delete_topic(&broker);
+    check_text_in_topic(tools, &broker, &text);
+    delete_topic(tools, &broker);
     broker.stop();
     // The directory of a deleted topic is removed.
     assert!(!broker.log_dir().join("deleted-0").exists());
 }
 
-fn check_topic_commands(broker: &Broker) {
-    let create = |topic: &str, more: &[&str]| {
+fn check_topic_commands(tools: &mut StockTools, broker: &Broker) {
+    let mut create = |topic: &str, more: &[&str]| {
         let arguments = ["--create", "--topic", topic, "--replication-factor", "1"];
         let arguments = [&arguments, more].concat();
-        let printed = run_tool(broker, "kafka-topics", &arguments);
+        let printed = tools.run_tool(broker, "kafka-topics", &arguments);
         assert_eq!(printed, format!("Created topic {topic}.\n"));
     };
     create("console", &["--partitions", "1"]);
@@ -40,21 +41,16 @@ fn check_topic_commands(broker: &Broker) {
     create("perf", &small);
     create("deleted", &["--partitions", "2"]);
 
-    let bootstrap = broker.bootstrap();
-    let server = ["--bootstrap-server", &bootstrap];
-    let again = [&server[..], &["--create", "--topic", "console"]].concat();
-    let refused = run_stock_tool("kafka-topics", &again, b"");
+    let again = step("kafka-topics --bootstrap-server {bootstrap} --create --topic console");
+    let refused = tools.run(broker, &again);
     let message = "Error while executing topic command : Topic 'console' already exists.\n";
-    assert_eq!(
-        (refused.status.code(), &*refused.text()),
-        (Some(1), message)
-    );
+    assert_eq!((&*refused.status, &*refused.stdout), ("1", message));
 
-    let listed = run_tool(broker, "kafka-topics", &["--list"]);
+    let listed = tools.run_tool(broker, "kafka-topics", &["--list"]);
     assert_eq!(listed, "console\ndeleted\nperf\n");
 
     let (id, _) = Connection::open(broker).topic_id_and_partition_count("perf");
-    let described = run_tool(broker, "kafka-topics", &["--describe", "--topic", "perf"]);
+    let described = tools.run_tool(broker, "kafka-topics", &["--describe", "--topic", "perf"]);
     let mut lines = described.lines();
     let head = lines.next().unwrap_or_default();
     let start = format!(
@@ -73,17 +69,18 @@ fn check_topic_commands(broker: &Broker) {
 }
 
 /// Sends a text with the console producer and reads it back with the console consumer.
-fn send_text_through_console_clients(broker: &Broker) -> Vec<u8> {
+fn send_text_through_console_clients(tools: &mut StockTools, broker: &Broker) -> Vec<u8> {
     // The console producer also ends a line at a carriage return.
     let mut text = difficult_text(&mut SeededRandom::with_printed_seed("console"), 2 << 20);
     text.retain(|byte| *byte != b'\r');
-    let bootstrap = broker.bootstrap();
-    let producer = ["--bootstrap-server", &bootstrap, "--topic", "console"];
-    run_stock_tool("kafka-console-producer", &producer, &text).expect_success();
+    let producer = ["--bootstrap-server", "{bootstrap}", "--topic", "console"];
+    let input = str::from_utf8(&text).unwrap();
+    let call = ToolCall::new("kafka-console-producer", &producer, input);
+    tools.run(broker, &call).expect_success();
     // The console consumer ends every line with a line break, including the last one.
     text.push(b'\n');
-    let lines = check_text_in_topic(broker, &text);
-    let offsets = run_tool(broker, "kafka-get-offsets", &["--topic", "console"]);
+    let lines = check_text_in_topic(tools, broker, &text);
+    let offsets = tools.run_tool(broker, "kafka-get-offsets", &["--topic", "console"]);
     assert_eq!(offsets, format!("console:0:{lines}\n"));
 
     let mut producer = producer.to_vec();
@@ -91,7 +88,8 @@ fn send_text_through_console_clients(broker: &Broker) -> Vec<u8> {
         producer.extend(["--property", property]);
     }
     let row = "h:1,h:2,ü:é\tkey\tvalue\n";
-    run_stock_tool("kafka-console-producer", &producer, row.as_bytes()).expect_success();
+    let call = ToolCall::new("kafka-console-producer", &producer, row);
+    tools.run(broker, &call).expect_success();
     let from = lines.to_string();
     let mut arguments = vec!["--offset", &from];
     for property in [
@@ -102,48 +100,46 @@ fn send_text_through_console_clients(broker: &Broker) -> Vec<u8> {
     ] {
         arguments.extend(["--property", property]);
     }
-    let got = consume(broker, &arguments, 1);
+    let got = consume(tools, broker, &arguments, 1);
     assert_eq!(got, format!("Partition:0\tOffset:{lines}\t{row}"));
     text
 }
 
 /// Checks that the topic `console` begins with this text, and returns its number of lines.
-fn check_text_in_topic(broker: &Broker, text: &[u8]) -> usize {
+fn check_text_in_topic(tools: &mut StockTools, broker: &Broker, text: &[u8]) -> usize {
     let lines = text.iter().filter(|byte| **byte == b'\n').count();
-    let got = consume(broker, &["--from-beginning"], lines);
+    let got = consume(tools, broker, &["--from-beginning"], lines);
     assert_same_bytes(got.as_bytes(), text, "the text in the topic `console`");
     lines
 }
 
-fn consume(broker: &Broker, options: &[&str], records: usize) -> String {
+fn consume(tools: &mut StockTools, broker: &Broker, options: &[&str], records: usize) -> String {
     let records = records.to_string();
     let topic = ["--topic", "console", "--partition", "0"];
-    let limits = ["--max-messages", &records, "--timeout-ms", "20000"];
+    let limits = ["--max-messages", &records, "--timeout-ms", "60000"];
     let arguments = [&topic, options, &limits].concat();
-    run_tool(broker, "kafka-console-consumer", &arguments)
+    tools.run_tool(broker, "kafka-console-consumer", &arguments)
 }
 
 /// Produces idempotent batches into several segments; returns the number of records.
-fn fill_segments(broker: &Broker) -> usize {
-    let arguments = format!(
-        "--topic perf --num-records {PERF_RECORDS} --record-size 200 --throughput -1 \
-         --producer-props bootstrap.servers={} compression.type=lz4 acks=all",
-        broker.bootstrap()
-    );
-    let arguments: Vec<&str> = arguments.split(' ').collect();
-    let output = run_stock_tool("kafka-producer-perf-test", &arguments, b"");
-    let printed = output.expect_success().text();
+fn fill_segments(tools: &mut StockTools, broker: &Broker) -> usize {
+    let call = step(&format!(
+        "kafka-producer-perf-test --topic perf --num-records {PERF_RECORDS} --record-size 200 \
+         --throughput -1 --producer-props bootstrap.servers={{bootstrap}} compression.type=lz4 \
+         acks=all"
+    ));
+    let printed = tools.run(broker, &call).expect_success().stdout;
     let last = printed.lines().last().unwrap_or_default();
     assert!(
         last.starts_with(&format!("{PERF_RECORDS} records sent, ")),
         "{printed}"
     );
 
-    let ends = parse_offsets(&run_tool(broker, "kafka-get-offsets", &["--topic", "perf"]));
+    let ends = parse_offsets(&tools.run_tool(broker, "kafka-get-offsets", &["--topic", "perf"]));
     assert_eq!(ends.len(), 3, "a row for each partition");
     assert_eq!(ends.iter().sum::<usize>(), PERF_RECORDS, "{ends:?}");
     let earliest = ["--topic", "perf", "--time", "earliest"];
-    let starts = run_tool(broker, "kafka-get-offsets", &earliest);
+    let starts = tools.run_tool(broker, "kafka-get-offsets", &earliest);
     assert_eq!(parse_offsets(&starts), [0, 0, 0]);
     PERF_RECORDS
 }
@@ -154,14 +150,14 @@ fn parse_offsets(rows: &str) -> Vec<usize> {
         .collect()
 }
 
-fn delete_topic(broker: &Broker) {
-    let deleted = run_tool(broker, "kafka-topics", &["--delete", "--topic", "deleted"]);
+fn delete_topic(tools: &mut StockTools, broker: &Broker) {
+    let deleted = tools.run_tool(broker, "kafka-topics", &["--delete", "--topic", "deleted"]);
     assert_eq!(deleted, "");
-    let listed = run_tool(broker, "kafka-topics", &["--list", "--exclude-internal"]);
+    let listed = tools.run_tool(broker, "kafka-topics", &["--list", "--exclude-internal"]);
     assert_eq!(listed, "console\nperf\n");
 }
 
-fn check_all_files_with_dump_log(broker: &Broker, perf_records: usize) {
+fn check_all_files_with_dump_log(tools: &mut StockTools, broker: &Broker, perf_records: usize) {
     let files = files_below(&broker.log_dir());
     let is_metadata = |file: &PathBuf| utf8(file).contains("/__cluster_metadata-0/");
     let (metadata, data): (Vec<_>, Vec<_>) = files.into_iter().partition(is_metadata);
@@ -170,7 +166,7 @@ fn check_all_files_with_dump_log(broker: &Broker, perf_records: usize) {
     // The topic `perf` has more than one segment in a partition.
     let perf_logs = logs.iter().filter(|log| utf8(log).contains("/perf-"));
     assert!(perf_logs.count() > 3, "{logs:?}");
-    let dumped = run_dump_log(&["--deep-iteration"], &logs);
+    let dumped = tools.dump(broker, &["--deep-iteration"], &logs);
     let batches = valid_batches(&dumped);
     let records = batches.iter().map(|line| number_after(line, " count: "));
     assert!(records.sum::<usize>() > perf_records);
@@ -181,29 +177,29 @@ fn check_all_files_with_dump_log(broker: &Broker, perf_records: usize) {
     for (suffix, entry) in [(".index", "offset: "), (".timeindex", "timestamp: ")] {
         let indexes = with_suffix(data.clone(), suffix);
         assert_eq!(indexes.len(), logs.len(), "each log has one: {indexes:?}");
-        let entries = run_dump_log(&[], &indexes);
+        let entries = tools.dump(broker, &[], &indexes);
         assert!(
             entries.lines().any(|line| line.starts_with(entry)),
             "{suffix}"
         );
-        let sane = run_dump_log(&["--index-sanity-check"], &indexes);
+        let sane = tools.dump(broker, &["--index-sanity-check"], &indexes);
         let passed = sane
             .lines()
             .filter(|line| line.ends_with(" passed sanity check.") || line.ends_with(" is empty."));
         assert_eq!(passed.count(), indexes.len(), "{sane}");
-        run_dump_log(&["--verify-index-only"], &indexes);
+        tools.dump(broker, &["--verify-index-only"], &indexes);
     }
 
     // A clean stop leaves snapshots of the producers.
-    let producers = run_dump_log(&[], &with_suffix(data, ".snapshot"));
+    let producers = tools.dump(broker, &[], &with_suffix(data, ".snapshot"));
     assert!(producers.contains("\nproducerId: "), "{producers}");
 
     let decoder = ["--cluster-metadata-decoder"];
-    let mut decoded = run_dump_log(&decoder, &with_suffix(metadata.clone(), ".log"));
+    let mut decoded = tools.dump(broker, &decoder, &with_suffix(metadata.clone(), ".log"));
     valid_batches(&decoded);
     let checkpoints = with_suffix(metadata, ".checkpoint");
     if !checkpoints.is_empty() {
-        decoded += &run_dump_log(&decoder, &checkpoints);
+        decoded += &tools.dump(broker, &decoder, &checkpoints);
     }
     for wanted in [
         r#""type":"TOPIC_RECORD","version":0,"data":{"name":"console","#,

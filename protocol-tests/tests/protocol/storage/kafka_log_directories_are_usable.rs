@@ -1,7 +1,8 @@
 //! Apache Kafka 4.1.2 and Barnabas alternate on the same log directory and serve all of its data.
 
-use protocol_tests::log_dirs::{paths_in, prepare_with_kafka_data, utf8, with_suffix};
-use protocol_tests::tools::{run_python_script, run_stock_tool};
+use protocol_tests::log_dirs::{paths_in, prepare_with_kafka_data, with_suffix};
+use protocol_tests::stock::StockTools;
+use protocol_tests::tools::run_python_script;
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 
@@ -85,6 +86,7 @@ fn apache_kafka_can_read_a_log_directory_of_barnabas() {
 #[test]
 fn a_log_directory_formatted_by_kafka_storage_gets_its_features_and_credentials() {
     skip_unless_barnabas!();
+    let mut tools = StockTools::start();
     for voters in [&[][..], &["--standalone"]] {
         let mut broker = Broker::prepare(&[]);
         broker.use_kafka_settings();
@@ -93,13 +95,12 @@ fn a_log_directory_formatted_by_kafka_storage_gets_its_features_and_credentials(
         }
         let credentials = "SCRAM-SHA-256=[name=ann,password=secret]";
         let options = ["-f", "share.version=1", "-S", credentials];
-        broker.format_with_kafka_storage(&[&options, voters].concat());
+        tools.format(&broker, &[&options, voters].concat());
         broker.restart();
         let log = "__cluster_metadata-0/00000000000000000000.log";
         let log = broker.log_dir().join(log);
-        let arguments = ["--cluster-metadata-decoder", "--files", utf8(&log)];
-        let dumped = run_stock_tool("kafka-dump-log", &arguments, b"");
-        let dumped = dumped.expect_success().text();
+        let decoder = ["--cluster-metadata-decoder"];
+        let dumped = tools.try_dump(&broker, &decoder, &[log]).stdout;
         for wanted in [
             "\"name\":\"share.version\",\"featureLevel\":1",
             "\"name\":\"metadata.version\",\"featureLevel\":27",
@@ -118,10 +119,11 @@ fn a_log_directory_formatted_by_kafka_storage_gets_its_features_and_credentials(
 #[test]
 fn an_old_metadata_version_is_kept_and_respected() {
     skip_unless_barnabas!();
+    let mut tools = StockTools::start();
     for release in ["3.3", "3.6", "3.8"] {
         let mut broker = Broker::prepare(&[]);
         broker.use_kafka_settings();
-        broker.format_with_kafka_storage(&["-r", release]);
+        tools.format(&broker, &["-r", release]);
         broker.restart();
         let mut client = Connection::open(&broker);
         client.create_topic("t", 3);

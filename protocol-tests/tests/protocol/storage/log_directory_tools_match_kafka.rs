@@ -3,19 +3,19 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
-use protocol_tests::log_dirs::{names_in, utf8};
-use protocol_tests::stock::{assert_same_output, mask_after, mask_broker, step};
+use protocol_tests::log_dirs::{paths_in, utf8, with_suffix};
+use protocol_tests::recording::assert_same_as_kafka;
+use protocol_tests::stock::{mask_after, mask_broker, step};
+use protocol_tests::tool_comparison::{ToolSession, prepare_node, tools_key};
+use protocol_tests::transcript::Transcript;
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, BrokerKind};
 
-fn start(kind: BrokerKind) -> Broker {
-    let mut broker = Broker::prepare(&[]);
-    broker.switch_to(kind);
+fn prepare(kind: BrokerKind) -> Broker {
+    let mut broker = prepare_node(kind, &[]);
     let directory = broker.directory().display().to_string();
     broker.set_option("log.dirs", &format!("{directory}/data,{directory}/other"));
-    broker.restart();
     broker
 }
 
@@ -48,43 +48,20 @@ fn sort_directories(line: &str) -> String {
     format!("{head} {} {tail}\n", dirs.join(" "))
 }
 
-struct BrokerPair {
-    ours: Broker,
-    theirs: Broker,
+/// Writes a reassignment file that moves a partition to a log directory.
+fn write_reassignment(broker: &Broker, name: &str, topic: &str, partition: i32, log_dir: &str) {
+    let log_dir = log_dir.replace("{directory}", utf8(broker.directory()));
+    let json = format!(
+        r#"{{"version":1,"partitions":[{{"topic":"{topic}","partition":{partition},"replicas":[1],"log_dirs":["{log_dir}"]}}]}}"#
+    );
+    fs::write(broker.directory().join(name), json).unwrap();
 }
 
-impl BrokerPair {
-    #[track_caller]
-    fn run_and_compare(&self, lines: &[&str]) {
-        let steps: Vec<_> = lines.iter().map(|line| step(line)).collect();
-        assert_same_output(&self.ours, &self.theirs, &steps, mask);
-    }
-
-    fn for_each_broker(&self, work: impl Fn(&Broker)) {
-        work(&self.ours);
-        work(&self.theirs);
-    }
-
-    /// Writes a reassignment file that moves a partition to a log directory.
-    fn write_reassignment(&self, name: &str, topic: &str, partition: i32, log_dir: &str) {
-        self.for_each_broker(|broker| {
-            let log_dir = log_dir.replace("{directory}", utf8(broker.directory()));
-            let json = format!(
-                r#"{{"version":1,"partitions":[{{"topic":"{topic}","partition":{partition},"replicas":[1],"log_dirs":["{log_dir}"]}}]}}"#
-            );
-            fs::write(broker.directory().join(name), json).unwrap();
-        });
-    }
-
-    fn wait_until(&self, what: &str, condition: impl Fn(&Path) -> bool) {
-        self.for_each_broker(|broker| broker.wait_until(what, || condition(broker.directory())));
-    }
-}
-
-fn is_being_moved_to(directory: &Path, topic: &str) -> bool {
-    let names = names_in(directory);
-    let mut names = names.iter().filter(|name| name.starts_with(topic));
-    names.any(|name| name.ends_with("-future"))
+/// Returns whether a replica that moves to this log directory has its first records there.
+fn has_begun_to_copy(log_dir: &Path) -> bool {
+    let futures = with_suffix(paths_in(log_dir), "-future").into_iter();
+    let mut logs = futures.flat_map(|future| with_suffix(paths_in(&future), ".log"));
+    logs.any(|log| fs::metadata(log).is_ok_and(|it| it.len() > 0))
 }
 
 const REASSIGN: &str = "kafka-reassign-partitions --bootstrap-server {bootstrap}";
@@ -92,37 +69,45 @@ const DESCRIBE: &str = "kafka-log-dirs --bootstrap-server {bootstrap} --describe
 
 #[test]
 fn log_directory_tools_print_the_same_as_with_kafka() {
-    let both = BrokerPair {
-        ours: start(BrokerKind::from_env()),
-        theirs: start(BrokerKind::ApacheKafka),
+    let key = tools_key(include_str!("log_directory_tools_match_kafka.rs"))
+        .with_options(&[&prepare(BrokerKind::ApacheKafka)]);
+    assert_same_as_kafka("log_directory_tools", key, move_replicas);
+}
+
+fn move_replicas(kind: BrokerKind) -> Transcript {
+    let mut session = ToolSession::start();
+    let mut broker = prepare(kind);
+    broker.restart();
+    let directory = broker.directory();
+    let mut run = |lines: &[&str]| {
+        let steps: Vec<_> = lines.iter().map(|line| step(line)).collect();
+        session.run(&broker, &steps, mask);
     };
     let topics = "kafka-topics --bootstrap-server {bootstrap} --create --topic";
     let line = |tool: &str, rest: &str| format!("{tool} {rest}");
     let reassign = |options: &str, file: &str| {
         format!("{REASSIGN} {options} --reassignment-json-file {{directory}}/{file}")
     };
-    both.run_and_compare(&[
+    run(&[
         &line(topics, "ta"),
         "@partitions ta 1",
         &line(topics, "tb"),
         "@partitions tb 1",
     ]);
-    both.for_each_broker(|broker| {
-        let mut client = Connection::open(broker);
-        let value = vec![b'x'; 600_000];
-        for topic in ["ta", "ta", "tb", "tb", "tb", "tb", "tb", "tb"] {
-            client.produce(topic, -1, &[&value]);
-        }
-    });
+    let mut client = Connection::open(&broker);
+    let value = vec![b'x'; 600_000];
+    for topic in ["ta", "ta", "tb", "tb", "tb", "tb", "tb", "tb"] {
+        client.produce(topic, -1, &[&value]);
+    }
     let other = "{directory}/other";
-    both.write_reassignment("ta.json", "ta", 0, other);
-    both.write_reassignment("tb.json", "tb", 0, "{directory}/data");
-    both.write_reassignment("any.json", "ta", 0, "any");
-    both.write_reassignment("unknown.json", "ta", 0, "/nowhere");
-    both.write_reassignment("relative.json", "ta", 0, "other");
-    both.write_reassignment("missing.json", "missing", 0, other);
-    both.write_reassignment("partition.json", "ta", 7, other);
-    both.run_and_compare(&[
+    write_reassignment(&broker, "ta.json", "ta", 0, other);
+    write_reassignment(&broker, "tb.json", "tb", 0, "{directory}/data");
+    write_reassignment(&broker, "any.json", "ta", 0, "any");
+    write_reassignment(&broker, "unknown.json", "ta", 0, "/nowhere");
+    write_reassignment(&broker, "relative.json", "ta", 0, "other");
+    write_reassignment(&broker, "missing.json", "missing", 0, other);
+    write_reassignment(&broker, "partition.json", "ta", 7, other);
+    run(&[
         &line(DESCRIBE, "ta"),
         &line(DESCRIBE, "tb"),
         &line(REASSIGN, "--list"),
@@ -134,22 +119,20 @@ fn log_directory_tools_print_the_same_as_with_kafka() {
         &reassign("--execute", "partition.json"),
         &reassign("--execute", "ta.json"),
     ]);
-    both.wait_until("ta has moved", |directory| {
+    broker.wait_until("ta has moved", || {
         directory.join("other/ta-0").exists() && !directory.join("data/ta-0").exists()
     });
-    both.run_and_compare(&[
+    run(&[
         &reassign("--verify", "ta.json"),
         &reassign("--execute", "ta.json"),
         &line(DESCRIBE, "ta"),
         // With this throttle the move practically stops after the first bytes.
         &reassign("--execute --replica-alter-log-dirs-throttle 1", "tb.json"),
     ]);
-    both.wait_until("tb moves", |directory| {
-        is_being_moved_to(&directory.join("data"), "tb-0.")
+    broker.wait_until("the first records of tb are copied", || {
+        has_begun_to_copy(&directory.join("data"))
     });
-    // After this time the first records are copied, but not the next ones.
-    protocol_tests::wait::pause(Duration::from_millis(1500));
-    both.run_and_compare(&[
+    run(&[
         &line(DESCRIBE, "tb"),
         &line(REASSIGN, "--list"),
         &reassign("--verify --preserve-throttles", "tb.json"),
@@ -159,17 +142,18 @@ fn log_directory_tools_print_the_same_as_with_kafka() {
         &reassign("--cancel", "missing.json"),
         "kafka-configs --bootstrap-server {bootstrap} --describe --entity-type brokers --entity-name 1",
     ]);
-    both.run_and_compare(&[
+    run(&[
         &reassign("--verify", "tb.json"),
         &line(DESCRIBE, "tb"),
         &reassign("--execute", "tb.json"),
     ]);
-    both.wait_until("tb has moved", |directory| {
+    broker.wait_until("tb has moved", || {
         directory.join("data/tb-0").exists() && !directory.join("other/tb-0").exists()
     });
-    both.run_and_compare(&[
+    run(&[
         &reassign("--verify", "tb.json"),
         &line(DESCRIBE, "tb"),
         "kafka-get-offsets --bootstrap-server {bootstrap} --topic tb",
     ]);
+    session.transcript
 }

@@ -9,7 +9,9 @@ use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::process::RunningProgram;
-use protocol_tests::stock::{assert_same_output, calls, mask_broker, start_both_brokers};
+use protocol_tests::recording::functions_in;
+use protocol_tests::stock::{calls, mask_broker};
+use protocol_tests::tool_comparison::{ToolSession, assert_same_tool_output};
 use protocol_tests::tools::{
     read_with_kcat, run_go_client, run_java_source, run_node_script, run_python_script,
     start_java_source_at,
@@ -145,18 +147,25 @@ fn transactions_span_barnabas_and_apache_kafka() {
 #[test]
 fn kafka_transactions_prints_the_same_as_for_apache_kafka() {
     let unverified = [("transaction.partition.verification.enable", "false")];
-    let (ours, theirs) = start_both_brokers(&[SETTINGS, &unverified].concat());
-    let compare = |lines| {
-        assert_same_output(
-            &ours,
-            &theirs,
-            &calls("kafka-transactions", lines),
-            mask_table,
-        )
-    };
+    let settings = [SETTINGS, &unverified].concat();
+    let steps = [
+        "use_kafka_transactions",
+        "write_transactions_in_each_state",
+        "mask_table",
+    ];
+    let source = functions_in(include_str!("clients_use_transactions.rs"), &steps);
+    assert_same_tool_output(
+        "transaction_tool",
+        &source,
+        &settings,
+        use_kafka_transactions,
+    );
+}
+
+fn use_kafka_transactions(broker: &Broker, session: &mut ToolSession) {
+    let mut compare = |lines| session.run(broker, &calls("kafka-transactions", lines), mask_table);
     compare(&["list", "find-hanging --broker-id 1"]);
-    write_transactions_in_each_state(&ours);
-    write_transactions_in_each_state(&theirs);
+    write_transactions_in_each_state(broker);
     compare(&[
         "list",
         "list --duration-filter 0",
@@ -184,7 +193,7 @@ fn kafka_transactions_prints_the_same_as_for_apache_kafka() {
         "describe-producers --topic t --partition 0",
     ]);
     for (partition, values) in [(0, &["committed"][..]), (1, &[]), (2, &[])] {
-        let read = read_committed(&mut Connection::open(&ours), "t", partition);
+        let read = read_committed(&mut Connection::open(broker), "t", partition);
         assert!(
             read.values == values && !read.is_blocked,
             "{partition}: {read:?}"
