@@ -1,6 +1,5 @@
 //! The requests that the controller handles, and their replies.
 
-use super::Controller;
 use crate::base::{
     DirectoryId, LeaderEpoch, LockId, NodeId, PartitionEpoch, ProducerId, TopicId, Uuid,
 };
@@ -12,7 +11,6 @@ use crate::metadata::record::{AccessControlEntryRecord, Endpoint, FeatureRange, 
 use crate::protocol::error::{ErrorCode, Refusal};
 
 define_requests! {
-    Controller;
     RegisterBroker -> Result<BrokerEpoch, Refusal>;
     Heartbeat -> Result<HeartbeatReply, Refusal>;
     BrokerExited -> Result<(), Refusal>;

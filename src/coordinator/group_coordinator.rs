@@ -159,7 +159,9 @@ impl GroupCoordinator {
         }
         if !topics.is_empty() {
             let removal = DeleteTopicOffsets { topics };
-            self.shards.change_all(&removal.into_event()).await;
+            self.shards
+                .change_all(&Event::DeleteTopicOffsets(removal))
+                .await;
         }
     }
 }
@@ -259,7 +261,7 @@ async fn resolve_in_background(
     };
     // If the state machine has stopped, the next coordinator of the group resolves the regular
     // expressions again.
-    let _ = handle.send(request.into_event()).await;
+    let _ = handle.send(Event::StoreResolvedRegexes(request)).await;
 }
 
 #[cfg(test)]

@@ -20,10 +20,9 @@ use super::journal::{marker_batch, producer_error};
 use super::leaders::LeaderConnections;
 use super::txn::TxnMachine;
 use super::txn::records::by_topic;
-use super::txn::requests::{Marker, MarkersMissing, MarkersWritten, WriteMarkers};
+use super::txn::requests::{Event, Marker, MarkersMissing, MarkersWritten, WriteMarkers};
 use crate::base::{Backoff, NodeId, TopicPartition};
 use crate::machine::handle::{SendError, WeakHandle};
-use crate::machine::request::Request;
 use crate::metadata::names::GROUP_METADATA_TOPIC;
 use crate::os::clock;
 use crate::os::tasks::Tasks;
@@ -69,14 +68,14 @@ impl MarkerWriter {
                 return;
             };
             if partitions.is_empty() {
-                let written = MarkersWritten(transactional_id.clone()).into_event();
+                let written = Event::MarkersWritten(MarkersWritten(transactional_id.clone()));
                 if !matches!(machine.send(written).await, Err(SendError::Refused(_))) {
                     return;
                 }
             } else if partitions.len() < missing_before {
                 let missing = MarkersMissing(transactional_id.clone(), partitions.clone());
                 // Only DescribeTransactions depends on this event.
-                let _ = machine.send(missing.into_event()).await;
+                let _ = machine.send(Event::MarkersMissing(missing)).await;
             } else if backoff.failures() == RETRIES_BEFORE_WARNING {
                 warn!(%transactional_id, partition = %partitions[0], "a transaction cannot end until a partition accepts its marker");
             }

@@ -33,7 +33,6 @@ pub(crate) struct Reset {
 }
 
 define_requests! {
-    Counter;
     Count -> u8;
     Reset -> ();
 }
@@ -163,7 +162,7 @@ async fn any_state_machine_is_kept_in_the_partitions_of_its_topic() {
     let shards = new_shards(&node);
     shards.start(&node.image);
     let name = "a";
-    shards.change_all(&Reset { name }.into_event()).await;
+    shards.change_all(&Event::Reset(Reset { name })).await;
     let retried = shards.send(name, Count { name }).await;
     assert_eq!(retried, Err(ErrorCode::CoordinatorLoadInProgress));
     assert_eq!(shards.send("a", Count { name: "a" }).await, Ok(1));

@@ -14,9 +14,9 @@ pub(crate) trait Request<M: Machine> {
 }
 
 /// Declares the event and response enums of a state machine from its list of requests and
-/// responses.
+/// responses. The requests fit the machine that has these enums, so they need not import it.
 macro_rules! define_requests {
-    ($machine:ty; $($name:ident -> $reply:ty;)*) => {
+    ($($name:ident -> $reply:ty;)*) => {
         /// The requests that the state machine handles.
         #[derive(Clone, Debug)]
         pub(crate) enum Event {
@@ -29,7 +29,10 @@ macro_rules! define_requests {
             $(#[doc = concat!("The response to [`", stringify!($name), "`].")] $name($reply),)*
         }
 
-        $(impl crate::machine::request::Request<$machine> for $name {
+        $(impl<M> crate::machine::request::Request<M> for $name
+        where
+            M: crate::machine::Machine<Event = Event, Response = Answer>,
+        {
             type Response = $reply;
 
             fn into_event(self) -> Event {

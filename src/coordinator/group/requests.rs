@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::GroupMachine;
 use super::consumer_requests::{
     ConsumerHeartbeat, ConsumerHeartbeatResult, DescribeConsumerGroups, DescribedConsumerGroup,
     StoreResolvedRegexes,
@@ -17,7 +16,6 @@ use crate::machine::request::define_requests;
 use crate::protocol::error::{ErrorCode, Refusal};
 
 define_requests! {
-    GroupMachine;
     JoinGroup -> JoinResult;
     SyncGroup -> Result<SyncResult, ErrorCode>;
     Heartbeat -> Result<(), ErrorCode>;

@@ -2,14 +2,12 @@
 
 use std::sync::Arc;
 
-use super::TxnMachine;
 use super::records::{Transaction, TxnState};
 use crate::base::{ProducerId, TopicPartition};
 use crate::machine::request::define_requests;
 use crate::protocol::error::ErrorCode;
 
 define_requests! {
-    TxnMachine;
     InitProducer -> Result<ProducerEpoch, NotBumped>;
     AddPartitions -> Result<Vec<ErrorCode>, ErrorCode>;
     EndTransaction -> Result<ProducerEpoch, NotBumped>;

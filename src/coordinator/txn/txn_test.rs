@@ -1,6 +1,7 @@
 //! Stories of one transactional id.
 
 use super::requests::AddMode::{self, ByLeader, ByProducer, VerifyOnly};
+use super::requests::Event;
 use super::transitions::LAST_EPOCH;
 use super::*;
 use crate::base::ProducerId;
@@ -323,7 +324,7 @@ fn a_request_waits_for_the_markers_but_not_for_long() {
     story.ends(ann, ABORT).unwrap();
     let endings: [fn(&mut Story); 2] = [|it| it.sleeps(secs(1)), |it| drop(it.marks())];
     for end in endings {
-        let waiting = story.sends(AwaitCompletion("x".into()).into_event());
+        let waiting = story.sends(Event::AwaitCompletion(AwaitCompletion("x".into())));
         assert!(story.take_response(waiting).is_none());
         end(&mut story);
         assert!(story.take_response(waiting).is_some());
