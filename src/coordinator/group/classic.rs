@@ -234,7 +234,7 @@ impl GroupMachine {
         let Some(member) = changed.replace_static_member(old, id.clone()) else {
             return;
         };
-        member.fail_waiting_requests(ctx, old, ErrorCode::FencedInstanceId);
+        member.fail_waiting_requests(&mut ctx.outcome.responses, old, ErrorCode::FencedInstanceId);
         update_joining_member(&mut changed, ctx, &id, request_id, req.clone());
         let stays = changed.state == ClassicGroupState::Stable
             && changed.select_protocol() == changed.protocol;
@@ -316,7 +316,11 @@ impl GroupMachine {
     /// Removes a member and fails its waiting requests.
     fn remove(&mut self, ctx: &mut EventContext, id: &Arc<str>, member: &Arc<str>) {
         if let Some(mut removed) = self.classic(id).and_then(|group| group.remove(member)) {
-            removed.fail_waiting_requests(ctx, "", ErrorCode::UnknownMemberId);
+            removed.fail_waiting_requests(
+                &mut ctx.outcome.responses,
+                "",
+                ErrorCode::UnknownMemberId,
+            );
         }
         let session = Deadline::Session(id.clone(), member.clone());
         self.timers.cancel(&session);

@@ -16,9 +16,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::EventContext;
 use super::records::{ClassicMember, GroupKey, GroupMetadataValue, GroupRecord};
-use super::requests::{Answer, Client, DescribedGroup, DescribedMember, JoinedMember};
+use super::requests::{Answer, Client, DescribedGroup, DescribedMember, JoinResult, JoinedMember};
 use crate::machine::RequestId;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::subscription;
@@ -76,15 +75,16 @@ impl Member {
     /// Fails the waiting requests of the member. `id` is returned to a waiting join.
     pub(super) fn fail_waiting_requests(
         &mut self,
-        ctx: &mut EventContext,
+        responses: &mut Vec<(RequestId, Answer)>,
         id: &str,
         error: ErrorCode,
     ) {
         if let Some(request_id) = self.waiting_join.take() {
-            ctx.refuse_join(request_id, error, id);
+            let refused = JoinResult::refused(error, id.into());
+            responses.push((request_id, Answer::JoinGroup(refused)));
         }
         if let Some(request_id) = self.waiting_sync.take() {
-            ctx.respond(request_id, Answer::SyncGroup(Err(error)));
+            responses.push((request_id, Answer::SyncGroup(Err(error))));
         }
     }
 }
@@ -298,7 +298,7 @@ impl ClassicGroup {
     /// Lets the sync request of a member wait for the leader's assignments.
     pub(super) fn add_waiting_sync(
         &mut self,
-        ctx: &mut EventContext,
+        responses: &mut Vec<(RequestId, Answer)>,
         request_id: RequestId,
         id: &str,
     ) {
@@ -309,7 +309,7 @@ impl ClassicGroup {
         if let Some(earlier) = member.waiting_sync.replace(request_id) {
             // The client gave up on its earlier sync request.
             let error = ErrorCode::RebalanceInProgress;
-            ctx.respond(earlier, Answer::SyncGroup(Err(error)));
+            responses.push((earlier, Answer::SyncGroup(Err(error))));
         }
     }
 

@@ -224,7 +224,11 @@ impl GroupMachine {
         let mut gone: Vec<_> = group.pending.iter().cloned().collect();
         for (member_id, member) in &mut group.members {
             gone.push(member_id.clone());
-            member.fail_waiting_requests(ctx, member_id, ErrorCode::RebalanceInProgress);
+            member.fail_waiting_requests(
+                &mut ctx.outcome.responses,
+                member_id,
+                ErrorCode::RebalanceInProgress,
+            );
         }
         for member in gone {
             self.timers.cancel(&Deadline::Session(id.clone(), member));

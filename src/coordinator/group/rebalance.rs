@@ -239,13 +239,13 @@ impl GroupMachine {
             return ctx.respond(request_id, Answer::SyncGroup(Ok(synced)));
         }
         if !group.is_leader(&req.member) {
-            return group.add_waiting_sync(ctx, request_id, &req.member);
+            return group.add_waiting_sync(&mut ctx.outcome.responses, request_id, &req.member);
         }
         // The last of several assignments for the same member applies.
         let assignments: HashMap<_, _> = req.assignments.into_iter().collect();
         let record = group.record(|id, _| assignments.get(id).cloned().unwrap_or_default());
         if !(settings.record_fits)(&record) {
-            group.add_waiting_sync(ctx, request_id, &req.member);
+            group.add_waiting_sync(&mut ctx.outcome.responses, request_id, &req.member);
             let released = fail_waiting_syncs(group, ctx, ErrorCode::UnknownServerError);
             self.restart_sessions(ctx, &req.group, released);
             self.prepare_rebalance(ctx, &req.group);
@@ -258,7 +258,7 @@ impl GroupMachine {
             let Some(group) = machine.classic(&req.group) else {
                 return;
             };
-            group.add_waiting_sync(ctx, request_id, &req.member);
+            group.add_waiting_sync(&mut ctx.outcome.responses, request_id, &req.member);
             for (id, member) in &mut group.members {
                 member.assignment = assignments.get(id).cloned().unwrap_or_default();
             }
