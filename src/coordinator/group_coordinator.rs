@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use tracing::error;
 
-use super::group::consumer_requests::StoreResolvedRegexes;
+use super::group::consumer::subscription::resolve_regexes;
 use super::group::records::{GroupRecord, KEY_STRING_BYTES_MAX};
 use super::group::requests::{
-    DeleteTopicOffsets, EndOffsetTransaction, Event, Heartbeat, ListGroups,
+    DeleteTopicOffsets, EndOffsetTransaction, Event, Heartbeat, ListGroups, StoreResolvedRegexes,
+    UnresolvedPatterns,
 };
-use super::group::subscription::{UnresolvedPatterns, resolve_regexes};
 use super::group::{Effect, GroupMachine, MetadataView, Settings};
 use super::hosted::Hosted;
 use super::journal;

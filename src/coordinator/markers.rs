@@ -31,8 +31,7 @@ use crate::protocol::tags;
 use crate::replica::TransactionVerification;
 use crate::replica::fault::PartitionFault;
 use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::LeaderAppendError;
-use crate::replica::partition::commit;
+use crate::replica::partition::{LeaderAppendError, commit};
 
 /// The delay between two attempts doubles between these bounds.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);

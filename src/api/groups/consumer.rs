@@ -26,7 +26,7 @@ use crate::api::context::RequestContext;
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::{specific_error_message, to_arc_str, to_str_bytes, topic_name};
 use crate::base::TopicId;
-use crate::coordinator::group::consumer_requests::{
+use crate::coordinator::group::requests::{
     ConsumerHeartbeat, ConsumerHeartbeatResult, DescribeConsumerGroups, DescribedConsumer,
     DescribedConsumerGroup,
 };

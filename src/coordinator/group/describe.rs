@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use super::group::Group;
+use super::machine::{EventContext, GroupMachine};
 use super::requests::{DeleteGroups, DescribeGroups, DescribedGroup, ListGroups, ListedGroup};
-use super::{EventContext, GroupMachine};
+use super::state::group::Group;
 use crate::protocol::error::{ErrorCode, Refusal};
 
 impl GroupMachine {

@@ -5,12 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::consumer_requests::StoreResolvedRegexes;
-use super::consumer_scenario::{group_with_topic, heartbeat_request, join_request};
-use super::requests::{CommitOffsets, DeleteTopicOffsets};
+use super::consumer::subscription::resolve_regexes;
+use super::consumer::testkit::{group_with_topic, heartbeat_request, join_request};
+use super::machine::{Effect, GroupMachine};
+use super::requests::{CommitOffsets, DeleteTopicOffsets, StoreResolvedRegexes};
 use super::scenario::{GroupScenario, TOPIC, arc, new_group, secs, stable_group};
-use super::subscription::resolve_regexes;
-use super::{Effect, GroupMachine};
 use crate::machine::request::Request;
 use crate::protocol::error::ErrorCode;
 

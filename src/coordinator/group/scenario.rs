@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::group::Group;
+use super::machine::{GroupMachine, JournalEntry, MetadataView, Settings};
 use super::records::GroupRecord;
 use super::requests::{
     Client, CommitOffsets, CommittedPartition, CommittedTopic, DeleteGroups, DeleteOffsets,
@@ -16,7 +16,7 @@ use super::requests::{
     JoinGroup, JoinResult, LeaveGroup, LeavingMember, ListGroups, ListedGroup, RequestedTopic,
     SyncGroup, TopicFilter,
 };
-use super::{GroupMachine, JournalEntry, MetadataView, Settings};
+use super::state::group::Group;
 use crate::base::{ProducerId, TopicId, Uuid};
 use crate::coordinator::entry::{Producer, StoredRecord as _};
 use crate::coordinator::testkit::test_options;

@@ -1,0 +1,133 @@
+//! Moves a member step by step from its current to its target assignment
+//! (`org.apache.kafka.coordinator.group.modern.consumer.CurrentAssignmentBuilder`).
+//!
+//! ```text
+//!          must revoke partitions            revoked them
+//!   Stable ───────────────> UnrevokedPartitions ────────────────┐
+//!     │  ^                                                      │
+//!     │  └──────────── has its whole target assignment ─────────┤
+//!     └─ partitions not free yet ─> UnreleasedPartitions <──────┘
+//! ```
+//!
+//! A member enters the next epoch only after revoking the partitions that this epoch takes away. A
+//! partition therefore never has two owners.
+
+use std::collections::BTreeSet;
+
+use crate::base::TopicId;
+use crate::coordinator::group::modern::assignment::Assignment;
+use crate::coordinator::group::state::consumer::{Member, MemberState};
+use crate::protocol::error::{ErrorCode, Refusal};
+
+/// Partitions by topic, as a member reports them.
+pub(super) type OwnedPartitions = [(TopicId, Vec<i32>)];
+
+/// The target assignment of a member and the current owners of its partitions.
+pub(super) struct ReconciliationTarget<'a, F> {
+    pub(super) epoch: i32,
+    pub(super) assignment: &'a Assignment,
+    /// Returns whether a partition currently has an owner.
+    pub(super) is_owned: F,
+    /// The partitions that the member reports as owned; `None` if it reports nothing.
+    pub(super) reported: Option<&'a OwnedPartitions>,
+}
+
+/// Moves the member one step towards its target assignment. Returns it unchanged if it must wait.
+pub(super) fn reconcile_member<F>(
+    member: &Member,
+    target: &ReconciliationTarget<'_, F>,
+) -> Result<Member, Refusal>
+where
+    F: Fn(TopicId, i32) -> bool,
+{
+    match member.state {
+        MemberState::Stable if member.epoch == target.epoch => Ok(member.clone()),
+        MemberState::Stable | MemberState::UnreleasedPartitions => {
+            Ok(assign_free_partitions(member, member.epoch, target))
+        }
+        MemberState::UnrevokedPartitions
+            if still_owns_any(target.reported, &member.pending_revocation) =>
+        {
+            Ok(member.clone())
+        }
+        MemberState::UnrevokedPartitions => Ok(assign_free_partitions(
+            member,
+            member.epoch.saturating_add(1),
+            target,
+        )),
+        // A member in an unknown state must report that it owns no partitions.
+        MemberState::Unknown if target.reported.is_none_or(|owned| !owned.is_empty()) => {
+            let words = "The consumer group member is in a unknown state. The member must abandon \
+                         all its partitions and rejoin.";
+            Err(Refusal::new(ErrorCode::FencedMemberEpoch, words))
+        }
+        MemberState::Unknown => Ok(assign_free_partitions(member, target.epoch, target)),
+    }
+}
+
+/// Whether the member still owns any of these partitions. A member that reports nothing may still
+/// own all of them.
+fn still_owns_any(reported: Option<&OwnedPartitions>, partitions: &Assignment) -> bool {
+    let Some(reported) = reported else {
+        return true;
+    };
+    reported.iter().any(|(topic, owned)| {
+        let given_up = partitions.get(topic);
+        given_up.is_some_and(|given_up| owned.iter().any(|p| given_up.contains(p)))
+    })
+}
+
+fn assign_free_partitions<F>(
+    member: &Member,
+    epoch: i32,
+    target: &ReconciliationTarget<'_, F>,
+) -> Member
+where
+    F: Fn(TopicId, i32) -> bool,
+{
+    let mut kept = Assignment::new();
+    let mut revoking = Assignment::new();
+    for (topic, partitions) in &member.assigned {
+        let wanted = target.assignment.get(topic);
+        let (stay, go): (BTreeSet<i32>, BTreeSet<i32>) = partitions
+            .iter()
+            .partition(|p| wanted.is_some_and(|wanted| wanted.contains(p)));
+        insert_unless_empty(&mut kept, *topic, stay);
+        insert_unless_empty(&mut revoking, *topic, go);
+    }
+    let mut next = member.clone();
+    if !revoking.is_empty() && still_owns_any(target.reported, &revoking) {
+        next.state = MemberState::UnrevokedPartitions;
+        next.advance_epoch(epoch);
+        next.assigned = kept;
+        next.pending_revocation = revoking;
+        return next;
+    }
+    let mut waits = false;
+    for (topic, partitions) in target.assignment {
+        let owned = member.assigned.get(topic);
+        let new = partitions
+            .iter()
+            .filter(|p| owned.is_none_or(|owned| !owned.contains(p)));
+        let (taken, free): (BTreeSet<i32>, BTreeSet<i32>) =
+            new.partition(|p| (target.is_owned)(*topic, **p));
+        waits |= !taken.is_empty();
+        if !free.is_empty() {
+            kept.entry(*topic).or_default().extend(free);
+        }
+    }
+    next.state = match waits {
+        true => MemberState::UnreleasedPartitions,
+        false => MemberState::Stable,
+    };
+    next.advance_epoch(target.epoch);
+    next.assigned = kept;
+    next.pending_revocation = Assignment::new();
+    next
+}
+
+fn insert_unless_empty(assignment: &mut Assignment, topic: TopicId, partitions: BTreeSet<i32>) {
+    if !partitions.is_empty() {
+        assignment.insert(topic, partitions);
+    }
+}

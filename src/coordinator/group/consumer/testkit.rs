@@ -1,0 +1,217 @@
+//! Test kit for consumer groups: sends heartbeats and reads results. The tests are in the `_test`
+//! files.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::subscription::resolve_regexes;
+use crate::base::{TopicId, Uuid};
+use crate::coordinator::group::machine::Effect;
+use crate::coordinator::group::modern::assignment::Assignment;
+use crate::coordinator::group::requests::{
+    ConsumerHeartbeat, DescribeConsumerGroups, DescribedConsumerGroup, StoreResolvedRegexes,
+    TopicFilter,
+};
+use crate::coordinator::group::scenario::{GroupScenario, arc, group_shard, test_client};
+use crate::coordinator::testkit::{new_topic_records, remove_topic_record};
+use crate::metadata::record::{ConfigRecord, Record};
+use crate::protocol::error::{ErrorCode, Refusal};
+
+/// Starts a group state machine in a cluster with the topic `t` of four partitions.
+pub(in crate::coordinator::group) fn group_with_topic(options: &[(&str, &str)]) -> GroupScenario {
+    let group = group_shard(options);
+    group.grow_topic("t", 4);
+    group
+}
+
+/// A heartbeat without changes.
+pub(in crate::coordinator::group) fn heartbeat_request(
+    member: &str,
+    epoch: i32,
+) -> ConsumerHeartbeat {
+    ConsumerHeartbeat {
+        group: arc("g"),
+        member: arc(member),
+        epoch,
+        instance: None,
+        rack: None,
+        rebalance_timeout_ms: None,
+        topics: None,
+        regex: None,
+        assignor: None,
+        owned: None,
+        client: test_client(),
+        must_have_id: true,
+        visible_topics: TopicFilter::default(),
+    }
+}
+
+/// The first heartbeat of a member that subscribes to these topics.
+pub(in crate::coordinator::group) fn join_request(
+    member: &str,
+    topics: &[&str],
+) -> ConsumerHeartbeat {
+    ConsumerHeartbeat {
+        rebalance_timeout_ms: Some(30_000),
+        topics: Some(topics.iter().map(|name| arc(name)).collect()),
+        owned: Some(Vec::new()),
+        ..heartbeat_request(member, 0)
+    }
+}
+
+/// Derives the topic id from the topic name.
+pub(in crate::coordinator::group) fn topic_id(name: &str) -> TopicId {
+    let mut id = [0; 16];
+    id[..name.len()].copy_from_slice(name.as_bytes());
+    TopicId(Uuid(id))
+}
+
+fn topic_name(id: TopicId) -> String {
+    let name = id.0.0.iter().take_while(|byte| **byte != 0);
+    String::from_utf8(name.copied().collect()).unwrap()
+}
+
+/// Formats an assignment as `t:0,1 u:2`; empty without partitions.
+pub(super) fn format_assignment(assignment: &Assignment) -> String {
+    let topics: BTreeMap<String, _> = assignment
+        .iter()
+        .map(|(id, partitions)| (topic_name(*id), partitions))
+        .collect();
+    let topics = topics.into_iter().map(|(name, partitions)| {
+        let partitions: Vec<_> = partitions.iter().map(ToString::to_string).collect();
+        format!("{name}:{}", partitions.join(","))
+    });
+    topics.collect::<Vec<_>>().join(" ")
+}
+
+/// Parses partitions in the format `t:0,1 u:2`.
+pub(super) fn parse_assignment(text: &str) -> Vec<(TopicId, Vec<i32>)> {
+    let topics = text.split(' ').filter(|topic| !topic.is_empty());
+    let read = topics.map(|topic| {
+        let (name, partitions) = topic.split_once(':').unwrap();
+        let partitions = partitions.split(',').map(|p| p.parse().unwrap());
+        (topic_id(name), partitions.collect())
+    });
+    read.collect()
+}
+
+impl GroupScenario {
+    /// Applies metadata records to the cluster of the test.
+    fn change_metadata(&self, records: Vec<Record>) {
+        let mut view = self.metadata.lock();
+        for record in records {
+            Arc::make_mut(&mut view.image).replay(&record).unwrap();
+            view.version += 1;
+        }
+    }
+
+    /// Creates a topic or adds partitions to it.
+    pub(super) fn grow_topic(&self, name: &str, partitions: i32) {
+        let image = self.metadata.lock().image.clone();
+        let topic = image.topics.topic_by_name(name);
+        let known_records = topic.map_or(0, |topic| 1 + topic.partitions.len());
+        let records = new_topic_records(name, topic_id(name), partitions).into_iter();
+        self.change_metadata(records.skip(known_records).collect());
+    }
+
+    pub(super) fn delete_topic(&self, name: &str) {
+        self.change_metadata(vec![remove_topic_record(topic_id(name))]);
+    }
+
+    /// Sets a config of the group.
+    pub(super) fn set_group_config(&self, name: &str, value: &str) {
+        let record = ConfigRecord {
+            resource_type: 32,
+            resource_name: "g".into(),
+            name: name.into(),
+            value: Some(value.into()),
+        };
+        self.change_metadata(vec![record.into()]);
+    }
+
+    /// Sends a heartbeat and returns its result as text: `5 = t:0,1` is an epoch with a new
+    /// assignment, `5` an unchanged assignment, anything else an error code.
+    pub(in crate::coordinator::group) fn sends_heartbeat(
+        &mut self,
+        request: ConsumerHeartbeat,
+    ) -> String {
+        match self.requests(request) {
+            Ok(heartbeat) => match heartbeat.assignment {
+                Some(assigned) => format!("{} = {}", heartbeat.epoch, format_assignment(&assigned)),
+                None => heartbeat.epoch.to_string(),
+            },
+            Err(refusal) => refusal.code.name().to_owned(),
+        }
+    }
+
+    /// Joins a member that subscribes to these topics.
+    pub(in crate::coordinator::group) fn joins_consumer(
+        &mut self,
+        member: &str,
+        topics: &[&str],
+    ) -> String {
+        self.sends_heartbeat(join_request(member, topics))
+    }
+
+    /// Sends a heartbeat without changes.
+    pub(in crate::coordinator::group) fn consumer_heartbeats(
+        &mut self,
+        member: &str,
+        epoch: i32,
+    ) -> String {
+        self.sends_heartbeat(heartbeat_request(member, epoch))
+    }
+
+    /// Sends a heartbeat with the partitions that the member owns.
+    pub(super) fn reports_owned(&mut self, member: &str, epoch: i32, owned: &str) -> String {
+        self.sends_heartbeat(ConsumerHeartbeat {
+            owned: Some(parse_assignment(owned)),
+            ..heartbeat_request(member, epoch)
+        })
+    }
+
+    pub(in crate::coordinator::group) fn consumer_group_description(
+        &mut self,
+    ) -> Result<DescribedConsumerGroup, Refusal> {
+        let groups = vec![self.group.clone()];
+        self.requests(DescribeConsumerGroups { groups }).remove(0)
+    }
+
+    /// The state and epoch of the group, such as `Stable 3`.
+    pub(in crate::coordinator::group) fn state_and_epoch(&mut self) -> String {
+        match self.consumer_group_description() {
+            Ok(group) => format!("{} {}", group.state, group.epoch),
+            Err(refusal) => refusal.code.name().to_owned(),
+        }
+    }
+
+    /// Resolves the requested regular expressions. Returns whether there were any.
+    pub(in crate::coordinator::group) fn resolves_regexes(&mut self) -> bool {
+        let effects = self.scenario.take_effects();
+        let any = !effects.is_empty();
+        for effect in effects {
+            let Effect::ResolveRegexes {
+                group,
+                patterns,
+                view,
+            } = effect;
+            let resolved = resolve_regexes(&patterns, &view.image);
+            let version = view.version;
+            self.requests(StoreResolvedRegexes {
+                group,
+                version,
+                resolved,
+            });
+        }
+        any
+    }
+
+    /// The error code and message of a refused heartbeat.
+    pub(in crate::coordinator::group) fn refusal_of(
+        &mut self,
+        request: ConsumerHeartbeat,
+    ) -> (ErrorCode, String) {
+        let refusal = self.requests(request).unwrap_err();
+        (refusal.code, refusal.message_or_default().to_owned())
+    }
+}

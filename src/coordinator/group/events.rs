@@ -1,0 +1,189 @@
+//! Passes each request, record and expired timer to the code that handles it.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::machine::{
+    Deadline, Effect, EventContext, GroupMachine, JournalEntry, TIMER_RETRY_DELAY, member_deadlines,
+};
+use super::records::GroupRecord;
+use super::requests::{Answer, DeleteTopicOffsets, Event};
+use crate::machine::{Machine, Now, Outcome, RequestId};
+
+impl Machine for GroupMachine {
+    type Event = Event;
+    type Record = JournalEntry;
+    type Response = Answer;
+    type Effect = Effect;
+
+    fn handle(&mut self, now: Now, request_id: RequestId, event: Event) -> Outcome<Self> {
+        let mut ctx = EventContext::new(now);
+        let answer = self.answer(&mut ctx, request_id, event);
+        if let Some(answer) = answer {
+            ctx.respond(request_id, answer);
+        }
+        if !ctx.outcome.records.is_empty() {
+            self.schedule_offset_expiration(now.instant);
+        }
+        ctx.outcome
+    }
+
+    fn replay(&mut self, entry: &JournalEntry) {
+        match entry {
+            JournalEntry::Record(record) => self.replay_record(record),
+            JournalEntry::Transactional(producer, record) => {
+                self.offsets.add_transactional_offset(producer.id, record);
+                self.create_group_if_missing(record.group());
+            }
+            JournalEntry::EndTransaction {
+                producer,
+                committed,
+                ..
+            } => self.end_transaction(producer.id, *committed),
+        }
+    }
+
+    fn next_deadline(&self) -> Option<Instant> {
+        self.timers.next()
+    }
+
+    fn expire_timer(&mut self, now: Now) -> Outcome<Self> {
+        let mut ctx = EventContext::new(now);
+        let Some(deadline) = self.timers.pop_due(now.instant) else {
+            return ctx.outcome;
+        };
+        let mut expired = vec![deadline.clone()];
+        if let Some((group, _)) = deadline.member()
+            && self.must_fence_member(&deadline)
+        {
+            // Members that are removed together cost the group one rebalance.
+            expired.extend(self.take_due_member_deadlines(group, now.instant));
+            let members = expired.iter().filter_map(Deadline::member);
+            let members: Vec<_> = members.map(|(_, member)| member.clone()).collect();
+            tracing::info!(%group, ?members, "removing members that missed a deadline");
+            self.fence(&mut ctx, group, &members);
+        } else {
+            self.expire(&mut ctx, deadline);
+        }
+        self.after_append(&mut ctx, move |machine, ctx, appended| {
+            if appended.is_err() {
+                let again = ctx.now.instant + TIMER_RETRY_DELAY;
+                for deadline in expired {
+                    machine.timers.set(deadline, again);
+                }
+            }
+        });
+        ctx.outcome
+    }
+}
+
+impl GroupMachine {
+    /// Starts all timers after the log was replayed. This writes no records and sends no responses.
+    pub(crate) fn start_timers(&mut self, now: Now) {
+        self.is_loading = false;
+        let mut ctx = EventContext::new(now);
+        self.finish_loading_classic_groups(&mut ctx);
+        self.finish_loading_consumer_groups(&ctx);
+        if !self.groups.is_empty() {
+            self.schedule_offset_expiration(now.instant);
+        }
+        debug_assert!(ctx.outcome.records.is_empty() && ctx.outcome.responses.is_empty());
+    }
+
+    fn expire(&mut self, ctx: &mut EventContext, deadline: Deadline) {
+        match deadline {
+            Deadline::Session(group, member) => self.expire_session(ctx, &group, &member),
+            Deadline::Join(group) => self.expire_join_phase(ctx, &group),
+            Deadline::Sync(group) => self.expire_sync_phase(ctx, &group),
+            Deadline::OffsetExpiry => self.expire_offsets(ctx),
+            Deadline::OffsetRemoval => {
+                let topics = std::mem::take(&mut self.unremoved_topics);
+                self.delete_topic_offsets(ctx, DeleteTopicOffsets { topics });
+            }
+            // The member has met its deadline or was removed.
+            Deadline::Revocation(..) | Deadline::MemberJoin(..) | Deadline::MemberSync(..) => {}
+        }
+    }
+
+    /// Removes and returns the deadlines that members of a consumer group have missed.
+    fn take_due_member_deadlines(&mut self, group: &Arc<str>, now: Instant) -> Vec<Deadline> {
+        let members = self.consumer(group).into_iter();
+        let members = members.flat_map(|group| group.members.keys());
+        let deadlines = members.flat_map(|member| member_deadlines(group, member));
+        let due = deadlines.filter(|it| self.timers.is_due(it, now) && self.must_fence_member(it));
+        let due: Vec<_> = due.collect();
+        due.iter().for_each(|deadline| self.timers.cancel(deadline));
+        due
+    }
+
+    /// Handles a request. Returns `None` if its response may have to wait.
+    fn answer(
+        &mut self,
+        ctx: &mut EventContext,
+        request_id: RequestId,
+        event: Event,
+    ) -> Option<Answer> {
+        Some(match event {
+            Event::JoinGroup(req) => {
+                self.join(ctx, request_id, req);
+                return None;
+            }
+            Event::SyncGroup(req) => {
+                self.sync(ctx, request_id, req);
+                return None;
+            }
+            Event::Heartbeat(req) => {
+                // The response depends on no record. A member keeps its session even while commits
+                // wait for other replicas.
+                let answer = Answer::Heartbeat(self.heartbeat(ctx, &req));
+                ctx.outcome.immediate_responses.push((request_id, answer));
+                return None;
+            }
+            Event::LeaveGroup(req) => Answer::LeaveGroup(self.leave(ctx, req)),
+            Event::CommitOffsets(req) => Answer::CommitOffsets(self.commit(ctx, req)),
+            Event::EndOffsetTransaction(req) => {
+                ctx.outcome.records.push(JournalEntry::EndTransaction {
+                    producer: req.producer,
+                    coordinator_epoch: req.coordinator_epoch,
+                    committed: req.committed,
+                });
+                Answer::EndOffsetTransaction(())
+            }
+            Event::FetchOffsets(req) => Answer::FetchOffsets(self.fetch(&req)),
+            Event::DeleteOffsets(req) => Answer::DeleteOffsets(self.delete_offsets(ctx, &req)),
+            Event::ListGroups(req) => Answer::ListGroups(self.list(&req)),
+            Event::DescribeGroups(req) => Answer::DescribeGroups(self.describe(&req)),
+            Event::DeleteGroups(req) => Answer::DeleteGroups(self.delete_groups(ctx, &req)),
+            Event::ConsumerHeartbeat(req) => {
+                Answer::ConsumerHeartbeat(self.consumer_heartbeat(ctx, &req))
+            }
+            Event::DescribeConsumerGroups(req) => {
+                Answer::DescribeConsumerGroups(self.describe_consumers(&req))
+            }
+            Event::StoreResolvedRegexes(req) => {
+                self.store_regexes(ctx, req);
+                Answer::StoreResolvedRegexes(())
+            }
+            Event::DeleteTopicOffsets(req) => {
+                self.delete_topic_offsets(ctx, req);
+                Answer::DeleteTopicOffsets(())
+            }
+        })
+    }
+
+    fn replay_record(&mut self, record: &GroupRecord) {
+        match record {
+            GroupRecord::OffsetCommit(key, value) => self.replay_commit(key, value.as_ref()),
+            GroupRecord::GroupMetadata(key, value) => {
+                self.replay_classic(&key.group, value.as_ref());
+            }
+            GroupRecord::ConsumerGroupMetadata(..)
+            | GroupRecord::ConsumerGroupPartitionMetadata(..)
+            | GroupRecord::ConsumerGroupMemberMetadata(..)
+            | GroupRecord::ConsumerGroupTargetAssignmentMetadata(..)
+            | GroupRecord::ConsumerGroupTargetAssignmentMember(..)
+            | GroupRecord::ConsumerGroupCurrentMemberAssignment(..)
+            | GroupRecord::ConsumerGroupRegularExpression(..) => self.replay_consumer(record),
+        }
+    }
+}

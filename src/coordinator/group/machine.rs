@@ -1,0 +1,206 @@
+//! The state of the group state machine, its timers and effects, and what all its handlers use.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::records::GroupRecord;
+use super::requests::{Answer, JoinResult, UnresolvedPatterns};
+use super::state::consumer::RefreshState;
+use super::state::group::Group;
+use super::state::offsets::Offsets;
+use crate::base::timers::Timers;
+use crate::base::{FastMap, TopicId, Uuid};
+use crate::config::options::Options;
+use crate::coordinator::entry;
+use crate::machine::{Now, Outcome, RequestId};
+use crate::metadata::image::MetadataImage;
+use crate::protocol::error::ErrorCode;
+
+/// How long an expired timer waits after the log refused its records
+/// (`CoordinatorRuntime.EventBasedCoordinatorTimer`).
+pub(super) const TIMER_RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// The metadata image of this broker and its version.
+#[derive(Clone, Debug)]
+pub(crate) struct MetadataView {
+    pub(crate) image: Arc<MetadataImage>,
+    /// The offset of the last metadata record in the image.
+    pub(crate) version: i64,
+}
+
+/// The configuration and the functions that a group state machine gets from outside.
+pub(crate) struct Settings {
+    pub(crate) options: Arc<Options>,
+    /// Returns the current metadata of the cluster.
+    pub(crate) view: Box<dyn Fn() -> MetadataView + Send + Sync>,
+    /// Generates member ids.
+    pub(crate) uuid: Box<dyn Fn() -> Uuid + Send + Sync>,
+    /// Whether the topic currently accepts a record of this size.
+    pub(crate) record_fits: Box<dyn Fn(&GroupRecord) -> bool + Send + Sync>,
+}
+
+/// The groups of one partition of `__consumer_offsets`.
+pub(crate) struct GroupMachine {
+    pub(super) groups: BTreeMap<Arc<str>, Group>,
+    pub(super) offsets: Offsets,
+    pub(super) timers: Timers<Deadline>,
+    /// How far each consumer group has checked the cluster metadata.
+    pub(super) refresh_states: FastMap<Arc<str>, RefreshState>,
+    pub(super) settings: Arc<Settings>,
+    /// Whether the log is still being loaded. Its records then replace the groups in memory.
+    pub(super) is_loading: bool,
+    /// The deleted topics whose offsets are not removed, because the log refused that.
+    pub(super) unremoved_topics: Vec<(Arc<str>, TopicId)>,
+}
+
+/// A deadline of a group, or of a member given by group id and member id.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(super) enum Deadline {
+    /// A member sends no heartbeat, or does not rejoin with the id it was given.
+    Session(Arc<str>, Arc<str>),
+    /// A consumer group member does not revoke its partitions.
+    Revocation(Arc<str>, Arc<str>),
+    /// A classic member of a consumer group does not rejoin.
+    MemberJoin(Arc<str>, Arc<str>),
+    /// A classic member of a consumer group does not sync after joining.
+    MemberSync(Arc<str>, Arc<str>),
+    /// The join phase of a classic rebalance ends.
+    Join(Arc<str>),
+    /// The sync phase of a classic rebalance ends.
+    Sync(Arc<str>),
+    /// The next search for expired offsets is due.
+    OffsetExpiry,
+    /// The removal of the offsets of deleted topics, which the log refused, is due again.
+    OffsetRemoval,
+}
+
+/// An entry in the log of the group state machine.
+pub(crate) type JournalEntry = entry::JournalEntry<GroupRecord>;
+
+impl Deadline {
+    /// The group id and member id of a member timeout.
+    pub(super) fn member(&self) -> Option<(&Arc<str>, &Arc<str>)> {
+        match self {
+            Self::Session(group, member)
+            | Self::Revocation(group, member)
+            | Self::MemberJoin(group, member)
+            | Self::MemberSync(group, member) => Some((group, member)),
+            Self::Join(_) | Self::Sync(_) | Self::OffsetExpiry | Self::OffsetRemoval => None,
+        }
+    }
+}
+
+/// All timeouts that a member may have.
+pub(super) fn member_deadlines(group: &Arc<str>, member: &Arc<str>) -> [Deadline; 4] {
+    [
+        Deadline::Session,
+        Deadline::Revocation,
+        Deadline::MemberJoin,
+        Deadline::MemberSync,
+    ]
+    .map(|deadline| deadline(group.clone(), member.clone()))
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Effect {
+    /// Resolves regular expressions to topics and sends `StoreResolvedRegexes`.
+    ResolveRegexes {
+        group: Arc<str>,
+        patterns: UnresolvedPatterns,
+        view: MetadataView,
+    },
+}
+
+/// The current time and the outcome so far of the event that is being handled.
+pub(crate) struct EventContext {
+    pub(crate) now: Now,
+    pub(crate) outcome: Outcome<GroupMachine>,
+}
+
+impl EventContext {
+    pub(super) fn new(now: Now) -> Self {
+        Self {
+            now,
+            outcome: Outcome::default(),
+        }
+    }
+
+    /// Appends a record to the outcome.
+    pub(crate) fn write(&mut self, record: GroupRecord) {
+        self.outcome.records.push(JournalEntry::Record(record));
+    }
+
+    /// Appends records to the outcome in this order.
+    pub(crate) fn write_all(&mut self, records: impl IntoIterator<Item = GroupRecord>) {
+        records.into_iter().for_each(|record| self.write(record));
+    }
+
+    /// Responds to a waiting request.
+    pub(crate) fn respond(&mut self, request_id: RequestId, answer: Answer) {
+        self.outcome.responses.push((request_id, answer));
+    }
+
+    /// Refuses a join request. Most errors return the id of the refused member.
+    pub(crate) fn refuse_join(&mut self, request_id: RequestId, error: ErrorCode, member: &str) {
+        let refused = JoinResult::refused(error, member.into());
+        self.respond(request_id, Answer::JoinGroup(refused));
+    }
+}
+
+impl GroupMachine {
+    /// Creates a state machine that has replayed no records yet.
+    pub(crate) fn new(settings: Arc<Settings>) -> Self {
+        Self {
+            groups: BTreeMap::new(),
+            offsets: Offsets::default(),
+            timers: Timers::default(),
+            refresh_states: FastMap::default(),
+            settings,
+            is_loading: true,
+            unremoved_topics: Vec::new(),
+        }
+    }
+
+    /// Runs `then` with the result of appending the records of this event. Without records it runs
+    /// now. Changes of the transient state belong here if they must not happen without the records.
+    pub(super) fn after_append(
+        &mut self,
+        ctx: &mut EventContext,
+        then: impl FnOnce(&mut Self, &mut EventContext, Result<(), ErrorCode>) + Send + 'static,
+    ) {
+        if ctx.outcome.records.is_empty() {
+            return then(self, ctx, Ok(()));
+        }
+        let step = move |machine: &mut Self, now, appended| {
+            let mut ctx = EventContext::new(now);
+            then(machine, &mut ctx, appended);
+            ctx.outcome
+        };
+        ctx.outcome.after_append.push(Box::new(step));
+    }
+
+    /// Runs `then` once the records of this event are appended, and never if they are refused.
+    pub(super) fn once_appended(
+        &mut self,
+        ctx: &mut EventContext,
+        then: impl FnOnce(&mut Self, &mut EventContext) + Send + 'static,
+    ) {
+        self.after_append(ctx, |machine, ctx, appended| {
+            if appended.is_ok() {
+                then(machine, ctx);
+            }
+        });
+    }
+
+    /// Starts or restarts a timeout of `ms` milliseconds.
+    pub(super) fn schedule(&mut self, ctx: &EventContext, deadline: Deadline, ms: i32) {
+        let timeout = Duration::from_millis(u64::try_from(ms).unwrap_or(0));
+        self.timers.set(deadline, ctx.now.instant + timeout);
+    }
+
+    /// The current broker configuration.
+    pub(super) fn config(&self) -> &crate::config::BrokerConfig {
+        self.settings.options.startup_config()
+    }
+}

@@ -1,0 +1,8 @@
+//! What does not depend on the type of a group whose coordinator computes the assignment. In Kafka,
+//! share groups have the same assignments as consumer groups, and streams groups the same hash too.
+//!
+//! - `assignment`: the partitions of a member, and the input of an assignor.
+//! - `topic_hash`: the hash that shows whether a topic needs a new assignment.
+
+pub(crate) mod assignment;
+pub(super) mod topic_hash;

@@ -1,0 +1,56 @@
+//! Requests that list, describe and delete groups, and their results.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::client::Client;
+
+/// Lists the groups of this partition (ListGroups). An empty filter matches all groups.
+#[derive(Clone, Debug)]
+pub(crate) struct ListGroups {
+    /// The group states to list, in lower case.
+    pub(crate) states: Vec<String>,
+    /// The group types to list, in lower case.
+    pub(crate) types: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ListedGroup {
+    pub(crate) group: Arc<str>,
+    pub(crate) protocol_type: Arc<str>,
+    pub(crate) state: &'static str,
+    pub(crate) kind: &'static str,
+}
+
+/// Describes classic groups (DescribeGroups).
+#[derive(Clone, Debug)]
+pub(crate) struct DescribeGroups {
+    pub(crate) groups: Vec<Arc<str>>,
+}
+
+/// The description of a classic group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct DescribedGroup {
+    pub(crate) state: &'static str,
+    pub(crate) protocol_type: Arc<str>,
+    /// The name of the selected protocol; empty unless the group is stable.
+    pub(crate) protocol: Arc<str>,
+    pub(crate) members: Vec<DescribedMember>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct DescribedMember {
+    pub(crate) member: Arc<str>,
+    pub(crate) instance: Option<Arc<str>>,
+    pub(crate) client: Client,
+    pub(crate) metadata: Bytes,
+    pub(crate) assignment: Bytes,
+}
+
+/// Deletes groups without members and their offsets (DeleteGroups).
+#[derive(Clone, Debug)]
+pub(crate) struct DeleteGroups {
+    /// The ids of the groups, without duplicates.
+    pub(crate) groups: Vec<Arc<str>>,
+}

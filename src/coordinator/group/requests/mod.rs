@@ -1,0 +1,51 @@
+//! Requests to the group state machine and their results. The API layer translates them from and to
+//! protocol messages.
+//!
+//! - `client`: the client that sends a request, and the topics that it may see.
+//! - `classic`: requests of the classic protocol.
+//! - `consumer`: requests of the consumer protocol.
+//! - `offsets`: requests about committed offsets.
+//! - `admin`: requests that list, describe and delete groups.
+
+mod admin;
+mod classic;
+mod client;
+mod consumer;
+mod offsets;
+
+pub(crate) use self::admin::{
+    DeleteGroups, DescribeGroups, DescribedGroup, DescribedMember, ListGroups, ListedGroup,
+};
+pub(crate) use self::classic::{
+    Heartbeat, JoinGroup, JoinResult, JoinedMember, LeaveGroup, LeavingMember, SyncGroup,
+    SyncResult,
+};
+pub(crate) use self::client::{Client, TopicFilter};
+pub(crate) use self::consumer::{
+    ConsumerHeartbeat, ConsumerHeartbeatResult, DescribeConsumerGroups, DescribedConsumer,
+    DescribedConsumerGroup, StoreResolvedRegexes, UnresolvedPatterns,
+};
+pub(crate) use self::offsets::{
+    CommitOffsets, CommittedPartition, CommittedTopic, DeleteOffsets, DeleteTopicOffsets,
+    EndOffsetTransaction, FetchOffsets, FetchedOffset, FetchedTopic, PerPartition, RequestedTopic,
+};
+use crate::machine::request::define_requests;
+use crate::protocol::error::{ErrorCode, Refusal};
+
+define_requests! {
+    JoinGroup -> JoinResult;
+    SyncGroup -> Result<SyncResult, ErrorCode>;
+    Heartbeat -> Result<(), ErrorCode>;
+    LeaveGroup -> Vec<Result<(), ErrorCode>>;
+    CommitOffsets -> Result<PerPartition<Result<(), ErrorCode>>, ErrorCode>;
+    EndOffsetTransaction -> ();
+    FetchOffsets -> Result<Vec<FetchedTopic>, ErrorCode>;
+    DeleteOffsets -> Result<PerPartition<Result<(), ErrorCode>>, ErrorCode>;
+    ListGroups -> Vec<ListedGroup>;
+    DescribeGroups -> Vec<Result<DescribedGroup, Refusal>>;
+    DeleteGroups -> Vec<Result<(), ErrorCode>>;
+    DeleteTopicOffsets -> ();
+    ConsumerHeartbeat -> Result<ConsumerHeartbeatResult, Refusal>;
+    DescribeConsumerGroups -> Vec<Result<DescribedConsumerGroup, Refusal>>;
+    StoreResolvedRegexes -> ();
+}

@@ -1,0 +1,211 @@
+//! Classic and consumer groups, and all decisions that depend on the type of a group.
+
+use std::sync::Arc;
+
+use super::classic::{ClassicGroup, ClassicGroupState};
+use super::consumer::ConsumerGroup;
+use crate::coordinator::group::records::{GroupRecord, OffsetCommitValue};
+use crate::protocol::error::ErrorCode;
+use crate::protocol::subscription;
+
+#[derive(Debug)]
+pub(crate) enum Group {
+    /// Members negotiate the assignment among themselves, and the coordinator enforces the
+    /// timeouts.
+    Classic(Box<ClassicGroup>),
+    /// The coordinator computes the assignment, and each member moves to it at its own pace
+    /// (KIP-848).
+    Consumer(Box<ConsumerGroup>),
+}
+
+/// The member data in an offset commit.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OffsetCommitter<'a> {
+    pub(crate) member: &'a str,
+    pub(crate) instance: Option<&'a str>,
+    pub(crate) generation: i32,
+    pub(crate) is_transactional: bool,
+    /// Whether the request version supports member epochs (KIP-848).
+    pub(crate) knows_epochs: bool,
+}
+
+/// When the retention time of committed offsets starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OffsetExpiration {
+    /// Committed offsets do not expire.
+    Never,
+    /// The retention time starts with the commit.
+    SinceCommit,
+    /// The retention time starts when the group became empty, in milliseconds since 1970.
+    Since(i64),
+}
+
+impl OffsetExpiration {
+    /// Whether a committed offset has expired.
+    pub(crate) fn is_expired(self, value: &OffsetCommitValue, now_ms: i64, keep_ms: i64) -> bool {
+        let since = match self {
+            Self::Never => return false,
+            Self::SinceCommit => value.commit_timestamp,
+            Self::Since(ms) => ms,
+        };
+        match value.expire_timestamp {
+            crate::coordinator::group::records::NO_EXPIRY => {
+                now_ms.saturating_sub(since) >= keep_ms
+            }
+            own => now_ms >= own,
+        }
+    }
+}
+
+impl Group {
+    /// The group type in client responses.
+    pub(crate) fn kind(&self) -> &'static str {
+        match self {
+            Self::Classic(_) => "classic",
+            Self::Consumer(_) => "consumer",
+        }
+    }
+
+    /// The group state in client responses.
+    pub(crate) fn state(&self) -> &'static str {
+        match self {
+            Self::Classic(group) => group.state.name(),
+            Self::Consumer(group) => group.state(),
+        }
+    }
+
+    pub(crate) fn protocol_type(&self) -> Arc<str> {
+        match self {
+            Self::Classic(group) => group.protocol_type.clone().unwrap_or_default(),
+            Self::Consumer(_) => Arc::from(subscription::PROTOCOL_TYPE),
+        }
+    }
+
+    /// Whether the group has no members and may be deleted.
+    pub(crate) fn is_empty(&self) -> bool {
+        match self {
+            Self::Classic(group) => group.state == ClassicGroupState::Empty,
+            Self::Consumer(group) => group.members.is_empty(),
+        }
+    }
+
+    /// Whether any member may be subscribed to this topic.
+    pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
+        match self {
+            Self::Classic(group) => group.is_subscribed_to(topic),
+            Self::Consumer(group) => group.is_subscribed_to(topic),
+        }
+    }
+
+    /// Checks the member id and the generation or epoch of an offset commit.
+    pub(crate) fn check_commit(&self, from: OffsetCommitter<'_>) -> Result<(), ErrorCode> {
+        match self {
+            Self::Classic(group) => check_classic_commit(group, from),
+            Self::Consumer(group) => check_consumer_commit(group, from),
+        }
+    }
+
+    /// Checks the member id and epoch of an offset fetch.
+    pub(crate) fn check_fetch(&self, member: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
+        match self {
+            // Offset fetches of classic members carry no member id.
+            Self::Classic(_) => Ok(()),
+            Self::Consumer(group) => match member {
+                None if epoch < 0 => Ok(()),
+                member => check_epoch(group, member.unwrap_or(""), epoch),
+            },
+        }
+    }
+
+    /// Checks whether the state of the group allows offsets to be deleted.
+    pub(crate) fn check_delete_offsets(&self) -> Result<(), ErrorCode> {
+        match self {
+            Self::Classic(group) if self.is_empty() || group.uses_consumer_protocol() => Ok(()),
+            Self::Classic(_) => Err(ErrorCode::NonEmptyGroup),
+            // The deletion of offsets is checked later for each topic.
+            Self::Consumer(_) => Ok(()),
+        }
+    }
+
+    /// When the retention time of the offsets starts (`ClassicGroup.offsetExpirationCondition`).
+    pub(crate) fn offset_expiration(&self) -> OffsetExpiration {
+        match self {
+            Self::Classic(group) => classic_offset_expiration(group),
+            Self::Consumer(_) => OffsetExpiration::SinceCommit,
+        }
+    }
+
+    pub(crate) fn tombstones(&self) -> Vec<GroupRecord> {
+        match self {
+            Self::Classic(group) => vec![GroupRecord::GroupMetadata(group.key(), None)],
+            Self::Consumer(group) => group.tombstones(),
+        }
+    }
+}
+
+fn check_classic_commit(group: &ClassicGroup, from: OffsetCommitter<'_>) -> Result<(), ErrorCode> {
+    let is_empty = group.state == ClassicGroupState::Empty;
+    if from.generation < 0 && is_empty {
+        // The commit comes from an admin client or from a consumer that assigns its own partitions.
+        return Ok(());
+    }
+    let claims = from.generation >= 0 || !from.member.is_empty() || from.instance.is_some();
+    if claims {
+        group.check_member(from.member, from.instance)?;
+        if from.generation != group.generation {
+            return Err(ErrorCode::IllegalGeneration);
+        }
+    } else if !from.is_transactional && !is_empty {
+        return Err(ErrorCode::UnknownMemberId);
+    }
+    if !from.is_transactional && group.state == ClassicGroupState::CompletingRebalance {
+        // The member must get the assignment of the new generation before it commits.
+        return Err(ErrorCode::RebalanceInProgress);
+    }
+    Ok(())
+}
+
+fn check_consumer_commit(
+    group: &ConsumerGroup,
+    from: OffsetCommitter<'_>,
+) -> Result<(), ErrorCode> {
+    if from.generation < 0 && group.members.is_empty() {
+        // The commit comes from an admin client or from a consumer that assigns its own partitions.
+        return Ok(());
+    }
+    let claims = from.generation != -1 || !from.member.is_empty() || from.instance.is_some();
+    if from.is_transactional && !claims {
+        return Ok(());
+    }
+    let member = group.members.get(from.member);
+    let is_modern = member.is_some_and(|member| !member.is_classic());
+    if is_modern && !from.is_transactional && !from.knows_epochs {
+        return Err(ErrorCode::UnsupportedVersion);
+    }
+    check_epoch(group, from.member, from.generation)
+}
+
+fn check_epoch(group: &ConsumerGroup, member: &str, epoch: i32) -> Result<(), ErrorCode> {
+    let member = group
+        .members
+        .get(member)
+        .ok_or(ErrorCode::UnknownMemberId)?;
+    match member.epoch == epoch {
+        true => Ok(()),
+        false if member.is_classic() => Err(ErrorCode::IllegalGeneration),
+        false => Err(ErrorCode::StaleMemberEpoch),
+    }
+}
+
+fn classic_offset_expiration(group: &ClassicGroup) -> OffsetExpiration {
+    match group.state {
+        _ if group.protocol_type.is_none() => OffsetExpiration::SinceCommit,
+        ClassicGroupState::Empty => group
+            .state_since_ms
+            .map_or(OffsetExpiration::SinceCommit, OffsetExpiration::Since),
+        ClassicGroupState::Stable if group.subscribed.is_some() => OffsetExpiration::SinceCommit,
+        ClassicGroupState::Stable
+        | ClassicGroupState::PreparingRebalance
+        | ClassicGroupState::CompletingRebalance => OffsetExpiration::Never,
+    }
+}

@@ -1,0 +1,176 @@
+//! The committed offsets of all groups, and those that are pending in transactions.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use crate::base::{ProducerId, TopicId};
+use crate::coordinator::group::records::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
+use crate::coordinator::group::requests::RequestedTopic;
+
+/// Stored offsets by group id, topic name and partition.
+type OffsetsByGroup = BTreeMap<Arc<str>, BTreeMap<Arc<str>, BTreeMap<i32, StoredOffset>>>;
+
+/// A committed or pending offset.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct StoredOffset {
+    pub(crate) value: OffsetCommitValue,
+    /// The position of this commit among all replayed commits. The latest commit of a partition
+    /// wins, even if the transaction of an earlier one ends after it.
+    order: u64,
+}
+
+/// The committed offsets of all groups, and the pending offsets of open transactions.
+#[derive(Debug, Default)]
+pub(crate) struct Offsets {
+    pub(crate) committed: OffsetsByGroup,
+    pub(crate) open: HashMap<ProducerId, OffsetsByGroup>,
+    order: u64,
+}
+
+impl Offsets {
+    fn next_order(&mut self) -> u64 {
+        self.order += 1;
+        self.order
+    }
+
+    pub(crate) fn commit_offset(&mut self, key: &OffsetCommitKey, value: OffsetCommitValue) {
+        let order = self.next_order();
+        insert_offset(&mut self.committed, key, StoredOffset { value, order });
+    }
+
+    pub(crate) fn remove(&mut self, key: &OffsetCommitKey) {
+        remove_offset(&mut self.committed, key);
+        // Deleting an offset also deletes the pending offsets of the partition.
+        for open in self.open.values_mut() {
+            remove_offset(open, key);
+        }
+        self.open.retain(|_, open| !open.is_empty());
+    }
+
+    /// Stores an offset of an open transaction as pending.
+    pub(crate) fn add_transactional_offset(&mut self, producer: ProducerId, record: &GroupRecord) {
+        let GroupRecord::OffsetCommit(key, Some(value)) = record else {
+            // Transactions in Kafka write only offset commits to this topic.
+            return;
+        };
+        let order = self.next_order();
+        let value = value.clone();
+        let open = self.open.entry(producer).or_default();
+        insert_offset(open, key, StoredOffset { value, order });
+    }
+
+    /// Ends a transaction and commits or discards its pending offsets.
+    pub(crate) fn end(&mut self, producer: ProducerId, committed: bool) {
+        let Some(open) = self.open.remove(&producer).filter(|_| committed) else {
+            return;
+        };
+        for (group, topics) in open {
+            for (topic, partitions) in topics {
+                let at = self.committed.entry(group.clone()).or_default();
+                let at = at.entry(topic).or_default();
+                for (partition, pending) in partitions {
+                    if at.get(&partition).is_none_or(|it| it.order < pending.order) {
+                        at.insert(partition, pending);
+                    }
+                }
+            }
+        }
+    }
+
+    pub(crate) fn get(
+        &self,
+        group: &str,
+        topic: &str,
+        partition: i32,
+    ) -> Option<&OffsetCommitValue> {
+        let found = self.committed.get(group)?.get(topic)?.get(&partition)?;
+        Some(&found.value)
+    }
+
+    /// All partitions for which a group has committed offsets.
+    pub(crate) fn committed_partitions(&self, group: &str) -> Vec<RequestedTopic> {
+        let topics = self.committed.get(group).into_iter().flatten();
+        let requested = topics.map(|(name, partitions)| RequestedTopic {
+            name: name.clone(),
+            id: TopicId::ZERO,
+            partitions: partitions.keys().copied().collect(),
+        });
+        requested.collect()
+    }
+
+    /// Whether an open transaction has a pending offset for this partition.
+    pub(crate) fn is_pending(&self, group: &str, topic: &str, partition: i32) -> bool {
+        let holds = |open: &OffsetsByGroup| {
+            let topics = open.get(group);
+            let partitions = topics.and_then(|topics| topics.get(topic));
+            partitions.is_some_and(|partitions| partitions.contains_key(&partition))
+        };
+        self.open.values().any(holds)
+    }
+
+    /// Whether a group has committed or pending offsets.
+    pub(crate) fn has_offsets(&self, group: &str) -> bool {
+        self.committed.contains_key(group) || self.has_pending(group)
+    }
+
+    /// Whether an open transaction has pending offsets of this group.
+    pub(crate) fn has_pending(&self, group: &str) -> bool {
+        self.open.values().any(|open| open.contains_key(group))
+    }
+
+    /// The topics and partitions for which a group has committed or pending offsets.
+    pub(crate) fn partitions_of_group(&self, group: &str) -> BTreeMap<Arc<str>, BTreeSet<i32>> {
+        let mut all: BTreeMap<Arc<str>, BTreeSet<i32>> = BTreeMap::new();
+        let maps = std::iter::once(&self.committed).chain(self.open.values());
+        for topics in maps.filter_map(|map| map.get(group)) {
+            for (topic, partitions) in topics {
+                let partitions = partitions.keys().copied();
+                all.entry(topic.clone()).or_default().extend(partitions);
+            }
+        }
+        all
+    }
+
+    /// Describes all stored offsets in a fixed order, for comparison in tests.
+    #[cfg(test)]
+    pub(crate) fn describe_durable_state(&self) -> Vec<String> {
+        let mut all = Vec::new();
+        let open = self.open.iter().map(|(id, map)| (Some(*id), map));
+        for (producer, map) in std::iter::once((None, &self.committed)).chain(open) {
+            for (group, topics) in map {
+                for (topic, partitions) in topics {
+                    let described = partitions.iter().map(|(partition, stored)| {
+                        format!(
+                            "{group} {topic}-{partition} {producer:?} {:?}",
+                            stored.value
+                        )
+                    });
+                    all.extend(described);
+                }
+            }
+        }
+        all.sort();
+        all
+    }
+}
+
+fn insert_offset(map: &mut OffsetsByGroup, key: &OffsetCommitKey, stored: StoredOffset) {
+    let topics = map.entry(key.group.clone()).or_default();
+    let partitions = topics.entry(key.topic.clone()).or_default();
+    partitions.insert(key.partition, stored);
+}
+
+fn remove_offset(map: &mut OffsetsByGroup, key: &OffsetCommitKey) {
+    let Some(topics) = map.get_mut(&key.group) else {
+        return;
+    };
+    if let Some(partitions) = topics.get_mut(&key.topic) {
+        partitions.remove(&key.partition);
+        if partitions.is_empty() {
+            topics.remove(&key.topic);
+        }
+    }
+    if topics.is_empty() {
+        map.remove(&key.group);
+    }
+}
