@@ -9,7 +9,8 @@
 //! - `group`: consumer groups and their committed offsets, kept in `__consumer_offsets`.
 //! - `txn_coordinator`: the coordinator of all transactions.
 //! - `txn`: transactional ids and their transactions, kept in `__transaction_state`.
-//! - `markers`: ends transactions in their partitions. - `leaders`: requests to other brokers.
+//! - `markers`: ends transactions in their partitions.
+//! - `leaders`: requests to other brokers.
 
 pub(crate) mod entry;
 pub(crate) mod group;

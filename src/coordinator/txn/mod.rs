@@ -3,7 +3,8 @@
 //! A transaction is decided once its Prepare record is committed. Its markers are an effect, which
 //! the next coordinator repeats unless the Complete record follows.
 //!
-//! - `requests`: requests, results and effects. - `records`: the states and how they are stored.
+//! - `requests`: requests, results and effects.
+//! - `records`: the states and how they are stored.
 //! - `transitions`: how each request changes one transactional id.
 
 pub(crate) mod records;
