@@ -13,7 +13,7 @@
 //!   PartitionChangeRecord.
 //! - `last_replicas`: the replicas that had all records when a partition lost its leader.
 //! - `reassign`: partition reassignments. - `directories`: replicas in log directories.
-//! - `configs`, `features`, `producer_ids`, `security`: the requests of those names.
+//! - `configs`, `features`, `producer_ids`: the requests of those names.
 
 mod brokers;
 #[cfg(test)]
@@ -36,7 +36,6 @@ mod placement;
 mod producer_ids;
 mod reassign;
 pub(crate) mod requests;
-mod security;
 mod sessions;
 pub(crate) mod state;
 #[cfg(test)]
@@ -150,9 +149,6 @@ impl Controller {
                 answer(state.alter_reassignments(&e), Answer::AlterReassignments)
             }
             Event::AssignReplicas(e) => answer(state.assign_replicas(&e), Answer::AssignReplicas),
-            Event::CreateAcls(e) => answer(state.create_acls(&e), Answer::CreateAcls),
-            Event::DeleteAcls(e) => answer(state.delete_acls(&e), Answer::DeleteAcls),
-            Event::AlterQuotas(e) => answer(state.alter_quotas(&e), Answer::AlterQuotas),
             Event::WriteRecords(e) => answer(Decision::new(e.records, ()), Answer::WriteRecords),
         }
     }

@@ -6,8 +6,7 @@ use crate::base::{
 pub(crate) use crate::config::alter::{ConfigChange, ConfigOp};
 use crate::machine::request::define_requests;
 use crate::metadata::image::configs::{DynamicOptions, Resource};
-use crate::metadata::image::quotas::QuotaEntity;
-use crate::metadata::record::{AccessControlEntryRecord, Endpoint, FeatureRange, Record};
+use crate::metadata::record::{Endpoint, FeatureRange, Record};
 use crate::protocol::error::{ErrorCode, Refusal};
 
 define_requests! {
@@ -27,9 +26,6 @@ define_requests! {
     ElectLeaders -> Result<PartitionResultsByName<Result<(), Refusal>>, Refusal>;
     AlterReassignments -> Result<PartitionResultsByName<Result<(), Refusal>>, Refusal>;
     AssignReplicas -> Result<Vec<(DirectoryId, PartitionResultsById<ErrorCode>)>, Refusal>;
-    CreateAcls -> Result<(), Refusal>;
-    DeleteAcls -> Result<(), Refusal>;
-    AlterQuotas -> Result<Vec<(QuotaEntity, Result<(), Refusal>)>, Refusal>;
     WriteRecords -> Result<(), Refusal>;
 }
 
@@ -39,7 +35,7 @@ pub(crate) type PartitionResultsByName<T> = Vec<(String, Vec<(i32, T)>)>;
 /// The results for single partitions, grouped by topic id, in the order of the request.
 pub(crate) type PartitionResultsById<T> = Vec<(TopicId, Vec<(i32, T)>)>;
 
-/// Names of configs or quotas with their values; `None` removes the value.
+/// Names of configs with their values; `None` removes the value.
 pub(crate) type NamedValues<T> = Vec<(String, Option<T>)>;
 
 /// Partition indexes, grouped by topic id.
@@ -301,24 +297,6 @@ pub(crate) struct AssignReplicas {
     pub(crate) broker_id: NodeId,
     pub(crate) broker_epoch: BrokerEpoch,
     pub(crate) directories: Vec<(DirectoryId, PartitionsByTopicId)>,
-}
-
-/// A request to add ACLs (CreateAcls). The entries already have their ids.
-#[derive(Clone, Debug)]
-pub(crate) struct CreateAcls {
-    pub(crate) entries: Vec<AccessControlEntryRecord>,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) struct DeleteAcls {
-    pub(crate) ids: Vec<Uuid>,
-}
-
-/// A request to set client quotas, or to remove those whose value is `None` (AlterClientQuotas).
-#[derive(Clone, Debug)]
-pub(crate) struct AlterQuotas {
-    pub(crate) entities: Vec<(QuotaEntity, NamedValues<f64>)>,
-    pub(crate) validate_only: bool,
 }
 
 /// Writes records that other components created, such as SCRAM credentials.

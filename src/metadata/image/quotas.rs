@@ -13,11 +13,6 @@ pub(crate) type QuotaEntity = BTreeMap<String, Option<String>>;
 pub(crate) struct Quotas(Arc<HashMap<QuotaEntity, Arc<BTreeMap<String, f64>>>>);
 
 impl Quotas {
-    /// The quotas of an entity: limits by quota name, such as `producer_byte_rate`.
-    pub(crate) fn quotas_of(&self, entity: &QuotaEntity) -> Option<&Arc<BTreeMap<String, f64>>> {
-        self.0.get(entity)
-    }
-
     /// All entities that have quotas, sorted.
     pub(crate) fn sorted(&self) -> Vec<(&QuotaEntity, &Arc<BTreeMap<String, f64>>)> {
         let mut all: Vec<_> = self.0.iter().collect();
@@ -56,7 +51,7 @@ impl Quotas {
 }
 
 /// Converts a quota entity to its form in a record.
-pub(crate) fn entity_parts(entity: &QuotaEntity) -> Vec<QuotaEntityPart> {
+fn entity_parts(entity: &QuotaEntity) -> Vec<QuotaEntityPart> {
     let parts = entity
         .iter()
         .map(|(entity_type, entity_name)| QuotaEntityPart {
