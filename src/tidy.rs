@@ -130,8 +130,6 @@ const WITH_CIRCLES: &[&str] = &[
 
     "config",
 
-    "controller",
-
     "metadata",
 
     "net",

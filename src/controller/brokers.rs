@@ -18,6 +18,7 @@ use crate::metadata::record::{
 use crate::metadata::version::MetadataVersion;
 use crate::protocol::error::{ErrorCode, Refusal};
 
+use super::decision::{ControllerResult, Decision};
 use super::last_replicas::is_on_lost_disk;
 use super::requests::{
     BrokerEpoch, BrokerExited, Heartbeat, HeartbeatReply, RegisterBroker, RegisterController,
@@ -25,7 +26,6 @@ use super::requests::{
 };
 use super::sessions::{BrokerControlState, is_caught_up};
 use super::state::{BrokerTransition, ControllerState};
-use super::{ControllerResult, Decision};
 
 const FENCE: i8 = 1;
 const UNFENCE: i8 = -1;

@@ -1,6 +1,6 @@
 //! Dynamic configs of topics, brokers, groups and client metrics (ConfigurationControlManager).
 //!
-//! [`ConfigRules`] validates names and values. This file computes the configs after a request and
+//! `config_rules` validates names and values. This file computes the configs after a request and
 //! creates the records that change them.
 
 use std::collections::HashMap;
@@ -10,9 +10,9 @@ use crate::metadata::image::configs::{DynamicOptions, Resource, ResourceType};
 use crate::metadata::record::{ClearElrRecord, ConfigRecord, Record};
 use crate::protocol::error::{ErrorCode, Refusal};
 
+use super::decision::{ControllerResult, Decision};
 use super::requests::{AlterConfigs, ConfigChange, ConfigOp, IncrementalAlterConfigs};
 use super::state::{ControllerState, MIN_INSYNC_REPLICAS};
-use super::{ControllerResult, Decision};
 
 /// The maximum length of a config value in bytes (Short.MAX_VALUE).
 const MAX_CONFIG_VALUE_BYTES: usize = 32_767;
@@ -20,22 +20,6 @@ const MAX_CONFIG_VALUE_BYTES: usize = 32_767;
 /// Kafka's messages for requests that name something twice.
 pub(crate) const DUPLICATE_RESOURCE: &str = "Each resource must appear at most once.";
 pub(crate) const DUPLICATE_CONFIG: &str = "Error due to duplicate config keys";
-
-pub(crate) trait ConfigRules: Send + Sync {
-    /// Returns an error for the client unless the configs of a resource are valid. `all` are the
-    /// configs after the change, `existing` those before.
-    fn validate(
-        &self,
-        resource: &Resource,
-        all: &DynamicOptions,
-        existing: &DynamicOptions,
-    ) -> Result<(), Refusal>;
-
-    /// Whether a config is a list, so that values can be appended to it.
-    fn is_list(&self, kind: ResourceType, name: &str) -> bool;
-
-    fn default_value(&self, kind: ResourceType, name: &str) -> Option<String>;
-}
 
 type ResultsByResource = Vec<(Resource, Result<(), Refusal>)>;
 

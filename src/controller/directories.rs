@@ -11,9 +11,9 @@ use crate::metadata::version::MetadataVersion;
 use crate::protocol::error::ErrorCode;
 
 use super::brokers::registration_change_record;
+use super::decision::{ControllerResult, Decision};
 use super::requests::{AssignReplicas, Heartbeat, PartitionResultsById};
 use super::state::{BrokerTransition, ControllerState};
-use super::{ControllerResult, Decision};
 
 impl ControllerState {
     /// Handles failed log directories that a broker reports: their replicas leave the ISR. Returns

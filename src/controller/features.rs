@@ -12,9 +12,9 @@ use crate::metadata::record::{ClearElrRecord, FeatureLevelRecord, NoOpRecord, Re
 use crate::metadata::version::MetadataVersion;
 use crate::protocol::error::{ErrorCode, Refusal};
 
+use super::decision::{ControllerResult, Decision};
 use super::requests::{FeatureUpdate, UpdateFeatures, UpgradeType};
 use super::state::ControllerState;
-use super::{ControllerResult, Decision};
 
 /// The range of levels of each feature that Kafka 4.1 supports.
 pub(crate) const SUPPORTED_FEATURES: [(&str, SupportedLevels); 6] = [

@@ -6,23 +6,33 @@
 //! changes the image. Broker sessions and timers are kept in memory and start anew when another
 //! controller becomes active.
 //!
-//! - `requests`: the request types and their replies. - `state`: the image, settings and timers.
-//! - `brokers`: registration, heartbeats, fencing, shutdown. - `sessions`: broker sessions.
-//! - `topics`: creating and deleting topics, adding partitions. - `placement`: replica placement.
-//! - `partitions`: ISR changes and leader elections. - `partition_change`: builds one
-//!   PartitionChangeRecord.
+//! - `requests`: the request types and their replies.
+//! - `decision`: the records and the reply that a request leads to.
+//! - `state`: the image, settings and timers.
+//! - `brokers`: registration, heartbeats, fencing, shutdown.
+//! - `sessions`: broker sessions.
+//! - `topics`: creating and deleting topics, adding partitions.
+//! - `placement`: replica placement.
+//! - `partitions`: ISR changes and leader elections.
+//! - `partition_change`: builds PartitionChangeRecords.
 //! - `last_replicas`: the replicas that had all records when a partition lost its leader.
-//! - `reassign`: partition reassignments. - `directories`: replicas in log directories.
-//! - `configs`, `features`, `producer_ids`: the requests of those names.
+//! - `reassign`: partition reassignments.
+//! - `directories`: replicas in log directories.
+//! - `configs`: changes of dynamic configs.
+//! - `config_rules`: the interface that validates them.
+//! - `features`: changes of feature levels.
+//! - `producer_ids`: blocks of producer ids.
 
 mod brokers;
 #[cfg(test)]
 mod brokers_test;
+pub(crate) mod config_rules;
 pub(crate) mod configs;
 #[cfg(test)]
 mod configs_test;
 #[cfg(test)]
 mod crashes_test;
+mod decision;
 mod directories;
 pub(crate) mod features;
 #[cfg(test)]
@@ -50,43 +60,15 @@ use std::time::Instant;
 
 use tracing::error;
 
+use self::decision::{ControllerResult, Decision};
+use self::requests::{Answer, Event};
+use self::sessions::Deadline;
+use self::state::{ControllerSettings, ControllerState};
 use crate::machine::{Machine, Now, Outcome, RequestId};
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::features::KRAFT_VERSION;
 use crate::metadata::record::Record;
 use crate::protocol::error::Refusal;
-
-use requests::{Answer, Event};
-use sessions::Deadline;
-use state::{ControllerSettings, ControllerState};
-
-/// The result of a request: records and reply, or an error.
-type ControllerResult<T> = Result<Decision<T>, Refusal>;
-
-/// The metadata records to write, and the reply that is sent once they are committed.
-#[derive(Debug, PartialEq)]
-struct Decision<T> {
-    records: Vec<Record>,
-    reply: T,
-}
-
-impl<T> Decision<T> {
-    /// Returns an error if these are more records than one request may write.
-    fn new(records: Vec<Record>, reply: T) -> ControllerResult<T> {
-        if records.len() > state::MAX_RECORDS {
-            return Err(state::too_many_records());
-        }
-        Ok(Self { records, reply })
-    }
-
-    /// Drops the records if the request only asks whether a change is valid.
-    fn without_records_if(mut self, validate_only: bool) -> Self {
-        if validate_only {
-            self.records.clear();
-        }
-        self
-    }
-}
 
 pub(crate) struct Controller {
     state: ControllerState,

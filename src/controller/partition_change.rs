@@ -9,13 +9,70 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use crate::base::{DirectoryId, NodeId, TopicId};
-use crate::metadata::image::brokers::EMPTY;
-use crate::metadata::image::topics::{LeaderRecovery, Partition};
-use crate::metadata::record::{NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord};
-
 use super::requests::Election;
 use super::state::{BrokerTransition, ControllerState};
+use crate::base::{DirectoryId, NodeId, TopicId};
+use crate::metadata::image::brokers::EMPTY;
+use crate::metadata::image::topics::{LeaderRecovery, Partition, Topic};
+use crate::metadata::record::{NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord, Record};
+use crate::metadata::version::MetadataVersion;
+
+impl ControllerState {
+    /// Builds the record that changes a partition: `modify` sets the new values, and a leader is
+    /// elected if necessary. Returns `None` if nothing changes.
+    pub(super) fn build_partition_change(
+        &self,
+        topic: &Topic,
+        index: i32,
+        partition: &Partition,
+        modify: impl FnOnce(&mut PartitionChangeBuilder<'_>),
+    ) -> Option<PartitionChangeRecord> {
+        let mut change = PartitionChangeBuilder {
+            state: self,
+            transition: BrokerTransition::default(),
+            partition,
+            topic_id: topic.id,
+            index,
+            min_isr: self.effective_min_isr(topic),
+            elr_enabled: self.image.features.elr_enabled(),
+            isr_shrink_bumps_leader_epoch: self.metadata_version()
+                < MetadataVersion::STEADY_LEADER_EPOCH,
+            election: Election::Online,
+            isr: partition.isr.clone(),
+            replicas: partition.replicas.clone(),
+            removing: partition.removing.clone(),
+            adding: partition.adding.clone(),
+            recovery: partition.recovery,
+            new_directories: HashMap::new(),
+        };
+        modify(&mut change);
+        change.build()
+    }
+
+    /// Creates the records that update leader and ISR of all affected partitions after a broker's
+    /// state changed (ReplicationControlManager.generateLeaderAndIsrUpdates).
+    pub(super) fn leader_and_isr_updates(
+        &self,
+        transition: BrokerTransition,
+        is_affected: impl Fn(&Partition) -> bool,
+    ) -> Vec<Record> {
+        let mut records = Vec::new();
+        for topic in self.image.topics.sorted() {
+            for (index, partition) in &topic.partitions {
+                if !is_affected(partition) {
+                    continue;
+                }
+                let record = self.build_partition_change(topic, *index, partition, |change| {
+                    change.transition = transition;
+                    change.election = self.election_for_topic(&topic.name);
+                    change.isr.retain(|id| !transition.removes(*id));
+                });
+                records.extend(record.map(Record::from));
+            }
+        }
+        records
+    }
+}
 
 /// Builds the record that changes a partition. The fields `isr`, `replicas`, `removing`, `adding`
 /// and `recovery` have the values after the change.

@@ -11,6 +11,7 @@ use crate::metadata::image::topics::{LeaderRecovery, Partition, Topic};
 use crate::metadata::record::{NO_LEADER_CHANGE, Record};
 use crate::protocol::error::{ErrorCode, Refusal};
 
+use super::decision::{ControllerResult, Decision};
 use super::partition_change::PartitionChangeBuilder;
 use super::requests::{
     AlterPartition, BrokerEpoch, ElectLeaders, Election, NewIsr, PartitionResultsById,
@@ -18,7 +19,6 @@ use super::requests::{
 };
 use super::sessions::Deadline;
 use super::state::{ControllerState, MAX_ELECTIONS};
-use super::{ControllerResult, Decision};
 
 impl ControllerState {
     /// Handles AlterPartition: a leader requests a new ISR for its partitions.

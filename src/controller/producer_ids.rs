@@ -4,9 +4,9 @@ use crate::base::ProducerId;
 use crate::metadata::record::ProducerIdsRecord;
 use crate::protocol::error::{ErrorCode, Refusal};
 
+use super::decision::{ControllerResult, Decision};
 use super::requests::{AllocateProducerIds, ProducerIdBlock};
 use super::state::ControllerState;
-use super::{ControllerResult, Decision};
 
 /// The number of producer ids in a block (ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE).
 const PRODUCER_ID_BLOCK_SIZE: i32 = 1000;

@@ -6,9 +6,9 @@ use crate::metadata::image::topics::{Partition, Topic};
 use crate::metadata::record::{PartitionChangeRecord, Record};
 use crate::protocol::error::{ErrorCode, Refusal};
 
+use super::decision::{ControllerResult, Decision};
 use super::requests::{AlterReassignments, PartitionResultsByName, Reassignment};
 use super::state::ControllerState;
-use super::{ControllerResult, Decision};
 
 impl ControllerState {
     /// Handles AlterPartitionReassignments: starts, replaces or cancels the reassignment of each

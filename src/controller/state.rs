@@ -1,22 +1,20 @@
 //! The state of the controller, and functions that several kinds of requests need.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::config_rules::ConfigRules;
+use super::last_replicas::LastReplicas;
+use super::requests::Election;
+use super::sessions::{BrokerSessions, Deadline};
 use crate::base::{DirectoryId, NodeId, Uuid};
 use crate::machine::Now;
 use crate::metadata::image::MetadataImage;
-use crate::metadata::image::topics::{Partition, Topic};
-use crate::metadata::record::{PartitionChangeRecord, Record, RegisterControllerRecord};
+use crate::metadata::image::topics::Topic;
+use crate::metadata::record::{Record, RegisterControllerRecord};
 use crate::metadata::version::MetadataVersion;
 use crate::protocol::error::{ErrorCode, Refusal};
-
-use super::configs::ConfigRules;
-use super::last_replicas::LastReplicas;
-use super::partition_change::PartitionChangeBuilder;
-use super::requests::Election;
-use super::sessions::{BrokerSessions, Deadline};
 
 /// The settings of a controller, fixed while it runs, and its sources of random values.
 pub(crate) struct ControllerSettings {
@@ -46,8 +44,6 @@ pub(crate) struct ControllerSettings {
     pub(crate) random_below: Box<dyn Fn(u64) -> u64 + Send + Sync>,
 }
 
-/// The record limit of one request (QuorumController.MAX_RECORDS_PER_USER_OP).
-pub(super) const MAX_RECORDS: usize = 10_000;
 /// The partition limit of a periodic election (MAX_ELECTIONS_PER_IMBALANCE in Kafka).
 pub(super) const MAX_ELECTIONS: usize = 1_000;
 
@@ -201,61 +197,6 @@ impl ControllerState {
             && directories.any(|directory| broker.has_online_directory(directory))
     }
 
-    /// Builds the record that changes a partition: `modify` sets the new values, and a leader is
-    /// elected if necessary. Returns `None` if nothing changes.
-    pub(super) fn build_partition_change(
-        &self,
-        topic: &Topic,
-        index: i32,
-        partition: &Partition,
-        modify: impl FnOnce(&mut PartitionChangeBuilder<'_>),
-    ) -> Option<PartitionChangeRecord> {
-        let mut change = PartitionChangeBuilder {
-            state: self,
-            transition: BrokerTransition::default(),
-            partition,
-            topic_id: topic.id,
-            index,
-            min_isr: self.effective_min_isr(topic),
-            elr_enabled: self.image.features.elr_enabled(),
-            isr_shrink_bumps_leader_epoch: self.metadata_version()
-                < MetadataVersion::STEADY_LEADER_EPOCH,
-            election: Election::Online,
-            isr: partition.isr.clone(),
-            replicas: partition.replicas.clone(),
-            removing: partition.removing.clone(),
-            adding: partition.adding.clone(),
-            recovery: partition.recovery,
-            new_directories: HashMap::new(),
-        };
-        modify(&mut change);
-        change.build()
-    }
-
-    /// Creates the records that update leader and ISR of all affected partitions after a broker's
-    /// state changed (ReplicationControlManager.generateLeaderAndIsrUpdates).
-    pub(super) fn leader_and_isr_updates(
-        &self,
-        transition: BrokerTransition,
-        is_affected: impl Fn(&Partition) -> bool,
-    ) -> Vec<Record> {
-        let mut records = Vec::new();
-        for topic in self.image.topics.sorted() {
-            for (index, partition) in &topic.partitions {
-                if !is_affected(partition) {
-                    continue;
-                }
-                let record = self.build_partition_change(topic, *index, partition, |change| {
-                    change.transition = transition;
-                    change.election = self.election_for_topic(&topic.name);
-                    change.isr.retain(|id| !transition.removes(*id));
-                });
-                records.extend(record.map(Record::from));
-            }
-        }
-        records
-    }
-
     /// Returns an error unless the broker is registered with this broker epoch.
     pub(super) fn check_broker_epoch(&self, id: NodeId, epoch: i64) -> Result<(), Refusal> {
         let broker = self.image.brokers.registration(id);
@@ -266,9 +207,4 @@ impl ControllerState {
         };
         Err(Refusal::new(ErrorCode::StaleBrokerEpoch, message))
     }
-}
-
-pub(super) fn too_many_records() -> Refusal {
-    let message = "Unable to perform excessively large batch operation.";
-    Refusal::new(ErrorCode::PolicyViolation, message)
 }

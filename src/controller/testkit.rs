@@ -19,7 +19,7 @@ use crate::metadata::image::topics::Partition;
 use crate::metadata::record::{Endpoint, Record};
 use crate::protocol::error::{ErrorCode, Refusal};
 
-use super::configs::ConfigRules;
+use super::config_rules::ConfigRules;
 use super::requests::{
     AlterPartition, AlterReassignments, ConfigChange, ConfigOp, CreateTopics, CreatedTopic,
     Heartbeat, HeartbeatReply, IncrementalAlterConfigs, NewIsr, NewTopic, PartitionState,

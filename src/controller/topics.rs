@@ -13,13 +13,13 @@ use crate::metadata::names;
 use crate::metadata::record::{Record, RemoveTopicRecord, TopicRecord};
 use crate::protocol::error::{ErrorCode, Refusal};
 
+use super::decision::{ControllerResult, Decision, MAX_RECORDS, too_many_records};
 use super::placement::{UsableBroker, place_replicas};
 use super::requests::{
     CreatePartitions, CreateTopics, CreatedTopic, DeleteTopicResult, DeleteTopics, NewPartitions,
     NewTopic, ReplicaAssignment, TopicNameOrId,
 };
-use super::state::{ControllerState, MAX_RECORDS, too_many_records};
-use super::{ControllerResult, Decision};
+use super::state::ControllerState;
 
 /// The maximum number of partitions that one request may create (ReplicationControlManager).
 const MAX_PARTITIONS_PER_REQUEST: usize = 10_000;

@@ -8,7 +8,7 @@ use crate::config::client_metrics::is_plausible_pattern;
 use crate::config::key::{self, ConfigKey, ConfigType};
 use crate::config::options::Options;
 use crate::config::{broker_keys, client_metrics, group, topic};
-use crate::controller::configs::ConfigRules;
+use crate::controller::config_rules::ConfigRules;
 use crate::metadata::image::configs::{self, Resource, ResourceType};
 use crate::metadata::names;
 use crate::protocol::error::{ErrorCode, Refusal};
