@@ -82,7 +82,7 @@ fn a_node_without_options_is_broker_and_controller() {
     assert_eq!(config.endpoints.listeners.len(), 1);
     assert!(config.endpoints.controllers.is_empty() && config.voters.is_empty());
     assert_eq!(config.data_dirs(), ["/tmp/kafka-logs"]);
-    assert_eq!(warnings, super::Warnings::default());
+    assert_eq!(warnings, super::broker::Warnings::default());
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn the_default_options_are_those_of_the_official_image() {
         "PLAINTEXT://localhost:9092"
     );
     assert_eq!(config.offsets_topic_replication_factor, 3);
-    assert_eq!(warnings, super::Warnings::default());
+    assert_eq!(warnings, super::broker::Warnings::default());
 }
 
 #[test]

@@ -56,20 +56,11 @@ pub(crate) mod value;
 
 use std::collections::BTreeMap;
 
-#[allow(
-    unused_imports,
-    reason = "re-exports for callers outside of this module"
-)]
-pub(crate) use self::{
-    broker::{Membership, RawOptions, Roles, Voter, Warnings},
-    broker_keys::BrokerConfig,
-    client_metrics::ClientMetricsConfig,
-    error::{ConfigError, ErrorKind},
-    group::GroupConfig,
-    listeners::{Endpoint, Endpoints, SecurityProtocol},
-    topic::{CleanupPolicy, CompressionType, TimestampType, TopicConfig},
-    value::{Class, Password},
-};
+pub(crate) use self::broker::{Membership, Voter};
+pub(crate) use self::broker_keys::BrokerConfig;
+pub(crate) use self::error::{ConfigError, ErrorKind};
+pub(crate) use self::listeners::{Endpoint, SecurityProtocol};
+pub(crate) use self::topic::{CompressionType, TimestampType, TopicConfig};
 
 /// The texts of options by name, from a file or for one resource.
 pub(crate) type OptionValues = BTreeMap<String, String>;

@@ -1,12 +1,12 @@
 //! Compares the tables of options with those that Apache Kafka 4.1.2 reports.
 
 use super::broker_keys::BROKER_KEYS;
-use super::client_metrics::CLIENT_METRICS_KEYS;
-use super::group::GROUP_KEYS;
+use super::client_metrics::{CLIENT_METRICS_KEYS, ClientMetricsConfig};
+use super::group::{GROUP_KEYS, GroupConfig};
 use super::key::{ConfigKey, DefaultValue, Flag, Synonym, UpdateMode};
 use super::quota::{CLIENT_QUOTA_KEYS, DYNAMIC_ONLY_KEYS, IP_QUOTA_KEYS};
 use super::topic::TOPIC_KEYS;
-use super::{BrokerConfig, ClientMetricsConfig, GroupConfig, TopicConfig};
+use super::{BrokerConfig, TopicConfig};
 
 const KAFKA: &str = include_str!("testdata/kafka-4.1.2-configs.tsv");
 

@@ -104,7 +104,6 @@ impl TlsOptions {
     }
 
     /// The options of a client, as in the file of `--command-config`.
-    #[allow(dead_code, reason = "clients with TLS use it")]
     pub(crate) fn of_client(given: &OptionValues) -> Result<Self, ConfigError> {
         Self::read(&|name| given.get(name))
     }

@@ -295,22 +295,6 @@ const KEEPS_REMOTE_DATA: &str = "It is invalid to disable remote storage without
     storage and delete all remote data, please set \
     `remote.storage.enable=false,remote.log.delete.on.disable=true`.";
 
-/// The partitions whose replication is throttled on a broker; `None` for all partitions.
-#[cfg_attr(
-    not(test),
-    expect(dead_code, reason = "replication between brokers needs it")
-)]
-pub(crate) fn throttled_partitions(list: &[String], broker: i32) -> Option<Vec<i32>> {
-    if list.iter().any(|item| item == "*") {
-        return None;
-    }
-    let here = |item: &String| {
-        let (partition, replica) = item.split_once(':')?;
-        (replica.parse() == Ok(broker)).then(|| partition.parse().ok())?
-    };
-    Some(list.iter().filter_map(here).collect())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -372,22 +356,6 @@ mod tests {
             ("remote.log.delete.on.disable", "true"),
         ];
         assert_eq!(tiered(&gone).check_consistency(true, true), Ok(()));
-    }
-
-    #[test]
-    fn throttled_partitions_are_those_listed_for_the_broker() {
-        let list = |items: &[&str]| {
-            items
-                .iter()
-                .map(|&item| item.to_owned())
-                .collect::<Vec<_>>()
-        };
-        assert_eq!(
-            throttled_partitions(&list(&["0:1", "1:2", "2:1"]), 1),
-            Some(vec![0, 2])
-        );
-        assert_eq!(throttled_partitions(&list(&["*"]), 1), None);
-        assert_eq!(throttled_partitions(&[], 1), Some(Vec::new()));
     }
 
     #[test]
