@@ -3,17 +3,18 @@
 //! `ConfigAdminManager`, `ConfigurationControlManager` and `DynamicBrokerConfig`.
 
 use super::OptionValues;
-use super::broker::{RawOptions, strip_listener_prefix};
+use super::broker::strip_listener_prefix;
 use super::broker_keys::{BROKER_KEYS, BrokerConfig};
 use super::client_metrics::{self, CLIENT_METRICS_KEYS, ClientMetricsConfig};
 use super::describe::{self, ConfigLayers};
 use super::error::ConfigError;
 use super::group::GROUP_KEYS;
-use super::key::{self, ConfigKey, ConfigType, UpdateMode};
+use super::key::{self, ConfigKey, UpdateMode};
 use super::properties;
 use super::quota::DYNAMIC_ONLY_KEYS;
+use super::raw_options::RawOptions;
 use super::topic::{self, TOPIC_KEYS};
-use super::value::{self, OptionType};
+use super::value::{self, ConfigType, OptionType};
 
 /// An operation on an option, with its number in IncrementalAlterConfigs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,70 +3,17 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fmt;
-use std::ops::Deref;
 
-use super::OptionValues;
 use super::broker_keys::{BROKER_KEYS, BrokerConfig};
-use super::describe::convert_unit;
 use super::error::ConfigError;
 use super::group::GroupConfig;
-use super::key::{self, ConfigKey};
+use super::key::{self, ConfigKey, convert_unit};
 use super::listeners::Endpoints;
-use super::properties;
+use super::raw_options::RawOptions;
+use super::roles::{Roles, Voter};
 use super::topic::TopicConfig;
 use super::value::parse_list;
-
-/// The roles of a node in the cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Roles {
-    pub(crate) broker: bool,
-    pub(crate) controller: bool,
-}
-
-/// The place of a node in its cluster, which its start decides from its options and directories.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Membership {
-    /// A broker that is the only voter. Only such a node gets the conveniences of a single node.
-    Alone,
-    /// The only voter, whose brokers are other nodes.
-    OnlyController,
-    /// One of several voters, or a broker whose controllers are other nodes.
-    Member,
-}
-
-impl Membership {
-    /// Whether no other node votes.
-    pub(crate) fn is_only_voter(self) -> bool {
-        self != Self::Member
-    }
-}
-
-/// The texts of options as they were set. Debug output hides the values, which can be secrets.
-#[derive(Clone, PartialEq, Eq, Default)]
-pub(crate) struct RawOptions(pub(crate) OptionValues);
-
-impl Deref for RawOptions {
-    type Target = OptionValues;
-
-    fn deref(&self) -> &OptionValues {
-        &self.0
-    }
-}
-
-impl fmt::Debug for RawOptions {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.0.keys()).finish()
-    }
-}
-
-/// One entry of `controller.quorum.voters`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Voter {
-    pub(crate) id: i32,
-    pub(crate) host: String,
-    pub(crate) port: u16,
-}
+use super::{OptionValues, properties};
 
 /// The options of a file about which the node logs a message.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -18,9 +18,10 @@ mod metadata;
 #[macro_use]
 mod tiered_storage;
 
-use super::broker::{RawOptions, Roles, Voter};
 use super::key::config_keys;
 use super::listeners::Endpoints;
+use super::raw_options::RawOptions;
+use super::roles::{Roles, Voter};
 use super::topic::{CLEANUP_POLICIES, COMPRESSION_TYPES, TIMESTAMP_TYPES};
 use super::value::{Class, Password};
 

@@ -2,16 +2,7 @@
 
 use super::error::ConfigError;
 use super::key::config_keys;
-
-/// The client properties that a subscription can match.
-pub(crate) const MATCH_KEYS: &[&str] = &[
-    "client_instance_id",
-    "client_id",
-    "client_software_name",
-    "client_software_version",
-    "client_source_address",
-    "client_source_port",
-];
+use super::validator::MATCH_KEYS;
 
 config_keys! {
     /// The configuration of a client metrics subscription.

@@ -1,10 +1,12 @@
 //! Conditions among several options of a broker, at its start and for changes at run time. The
 //! texts are those of Kafka's `KafkaConfig.validateValues` and the classes that it uses.
 
-use super::broker::{Roles, split_host_and_port};
+use super::broker::split_host_and_port;
 use super::broker_keys::BrokerConfig;
 use super::error::ConfigError;
-use super::listeners::{Endpoint, SecurityProtocol, parse_listener_names};
+use super::listener_options::parse_listener_names;
+use super::listeners::{Endpoint, SecurityProtocol};
+use super::roles::Roles;
 
 impl BrokerConfig {
     /// Checks all conditions, in the order in which Kafka checks them.

@@ -2,16 +2,17 @@
 //! of the value and its synonyms, by the rules of Kafka's `ConfigHelper`. CreateTopics responses
 //! follow the slightly different rules of `KafkaConfigSchema`.
 
-use super::OptionValues;
-use super::broker::{self, RawOptions, strip_listener_prefix};
+use super::broker::{self, strip_listener_prefix};
 use super::broker_keys::{BROKER_KEYS, BrokerConfig};
 use super::client_metrics::CLIENT_METRICS_KEYS;
 use super::error::ConfigError;
 use super::group::GROUP_KEYS;
-use super::key::{self, ConfigKey, ConfigType};
-use super::order;
+use super::key::{self, ConfigKey, convert_unit};
 use super::quota::DYNAMIC_ONLY_KEYS;
+use super::raw_options::RawOptions;
 use super::topic::TOPIC_KEYS;
+use super::value::ConfigType;
+use super::{OptionValues, order};
 
 /// The source of a value, with its number in DescribeConfigs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -330,13 +331,6 @@ fn created_value(
         }
     }
     (key.default_text().map(str::to_owned), ConfigSource::Default)
-}
-
-pub(super) fn convert_unit(text: &str, factor: i64) -> String {
-    match text.trim().parse::<i64>() {
-        Ok(number) if factor != 1 => number.saturating_mul(factor).to_string(),
-        Ok(_) | Err(_) => text.to_owned(),
-    }
 }
 
 fn entry(

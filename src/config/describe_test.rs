@@ -2,10 +2,10 @@
 //! assert_described_like_kafka options: each entry, each synonym, and their order.
 
 use super::OptionValues;
-use super::broker::RawOptions;
 use super::broker_keys::BrokerConfig;
 use super::describe::{self, ConfigEntry, ConfigLayers, ConfigSynonym};
 use super::properties;
+use super::raw_options::RawOptions;
 
 const PROPERTIES: &str = include_str!("testdata/described.properties");
 const RECORDED: &str = include_str!("testdata/kafka-4.1.2-described.tsv");

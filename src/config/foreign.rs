@@ -5,23 +5,8 @@ use super::OptionValues;
 use super::broker_keys::BrokerConfig;
 use super::error::ConfigError;
 use super::origin::{Origin, Setting};
+use super::properties::BITNAMI_PREFIX;
 use super::value::parse_list;
-
-/// The prefix with which Bitnami's image sets any option.
-pub(super) const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
-
-/// The option that one of Bitnami's own variables sets, by the variable's name without `KAFKA_`.
-pub(super) fn option_of_bitnami_variable(name: &str) -> Option<String> {
-    match name {
-        "KRAFT_CLUSTER_ID" => Some("cluster.id".to_owned()),
-        "TLS_CLIENT_AUTH" => Some("ssl.client.auth".to_owned()),
-        _ => {
-            let listener = name.strip_prefix("TLS_")?.strip_suffix("_CLIENT_AUTH")?;
-            let listener = listener.to_lowercase();
-            Some(format!("listener.name.{listener}.ssl.client.auth"))
-        }
-    }
-}
 
 /// The `KAFKA_CFG_*` variable that a setting comes from.
 pub(crate) fn bitnami_variable(setting: &Setting) -> Option<&String> {

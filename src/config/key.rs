@@ -3,8 +3,11 @@
 //! A row of [`config_keys!`] defines the typed field, its parser, its entry in DescribeConfigs, the
 //! validation of changes and its line in the documentation.
 
+use std::borrow::Cow;
+
 use super::error::ConfigError;
-use super::value::{self, ConfigValue};
+use super::validator::Validator;
+use super::value::{self, ConfigType, ConfigValue, OptionType};
 
 /// The properties of one option.
 #[derive(Debug)]
@@ -66,45 +69,6 @@ impl ConfigKey {
 /// Finds an option by name.
 pub(crate) fn find<'a>(table: &'a [ConfigKey], name: &str) -> Option<&'a ConfigKey> {
     table.iter().find(|key| key.name == name)
-}
-
-/// The types of Kafka's `ConfigDef`, with their numbers in DescribeConfigs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[repr(i8)]
-pub(crate) enum ConfigType {
-    Unknown = 0,
-    Boolean = 1,
-    String = 2,
-    Int = 3,
-    Short = 4,
-    Long = 5,
-    Double = 6,
-    List = 7,
-    Class = 8,
-    Password = 9,
-}
-
-impl ConfigType {
-    /// The number of this type in DescribeConfigs.
-    pub(crate) fn id(self) -> i8 {
-        self as i8
-    }
-
-    /// The name of this type in Kafka's error texts.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Unknown => "UNKNOWN",
-            Self::Boolean => "BOOLEAN",
-            Self::String => "STRING",
-            Self::Int => "INT",
-            Self::Short => "SHORT",
-            Self::Long => "LONG",
-            Self::Double => "DOUBLE",
-            Self::List => "LIST",
-            Self::Class => "CLASS",
-            Self::Password => "PASSWORD",
-        }
-    }
 }
 
 /// When an option can change, and for which brokers (KIP-226).
@@ -172,31 +136,6 @@ pub(crate) struct Synonym {
     pub(crate) factor: i64,
 }
 
-/// The values that an option accepts, in addition to its type.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum Validator {
-    Any,
-    AtLeast(i64),
-    Between(i64, i64),
-    /// A range of floating-point numbers.
-    BetweenReal(f64, f64),
-    /// A range, or one other value.
-    BetweenOr(i64, i64, i64),
-    /// One of these strings; in a list, every item must be one of them.
-    OneOf(&'static [&'static str]),
-    OneOfAnyCase(&'static [&'static str]),
-    NonEmptyText,
-    NonNullText,
-    NonEmptyList,
-    /// A list of `partition:broker` pairs, or `*`.
-    ThrottledReplicas,
-    /// `latest`, `earliest`, or `by_duration:` with an ISO 8601 duration.
-    OffsetReset,
-    /// A list of `property=pattern` pairs that match clients.
-    ClientMatch,
-    Positive,
-}
-
 /// Declares the options of one kind of resource: their table, and a struct with the values of those
 /// that name a field. Without the name of a struct, only the table is declared.
 ///
@@ -217,7 +156,8 @@ macro_rules! config_keys {
         $(#[$meta])*
         pub(crate) static $table: &[$crate::config::key::ConfigKey] = {
             #[allow(unused_imports, reason = "not every table has every kind of row")]
-            use $crate::config::key::{ConfigKey, Flag, Synonym, UpdateMode, Validator::*};
+            use $crate::config::key::{ConfigKey, Flag, Synonym, UpdateMode};
+            use $crate::config::validator::Validator::*;
             &[ $( ConfigKey {
                 name: $key,
                 kind: <$type as $crate::config::value::OptionType>::TYPE,
@@ -269,9 +209,9 @@ macro_rules! config_keys {
             pub(crate) fn read<'a>(
                 given: &dyn Fn(&str) -> Option<std::borrow::Cow<'a, str>>,
             ) -> Result<Self, $crate::config::error::ConfigError> {
-                let mut values = $crate::config::value::parse_table($table, given)?;
+                let mut values = $crate::config::key::parse_table($table, given)?;
                 Ok(Self {
-                    $($( $field: $crate::config::value::next_field(&mut values, $key), )?)+
+                    $($( $field: $crate::config::key::next_field(&mut values, $key), )?)+
                     $($( $extra: std::default::Default::default(), )*)?
                 })
             }
@@ -293,3 +233,41 @@ macro_rules! default_of {
     };
 }
 pub(super) use default_of;
+
+/// The names and values of options, in the order of their table; `None` for null.
+type ParsedValues = std::vec::IntoIter<(&'static str, Option<ConfigValue>)>;
+
+/// Parses the values of all options in a table.
+///
+/// This function does not depend on the types of the fields. Parsing each field in generated code
+/// would make one function of a hundred thousand instructions.
+pub(crate) fn parse_table<'a>(
+    table: &[ConfigKey],
+    given: &dyn Fn(&str) -> Option<Cow<'a, str>>,
+) -> Result<ParsedValues, ConfigError> {
+    let parse = |key: &ConfigKey| match (given(key.name), key.default) {
+        (Some(text), _) => key.parse(&text).map(Some),
+        (None, DefaultValue::Text(text)) => key.parse(text).map(Some),
+        (None, DefaultValue::Null) => Ok(None),
+        (None, DefaultValue::Required) => Err(ConfigError::invalid_config(format!(
+            "Missing required configuration \"{}\" which has no default value.",
+            key.name
+        ))),
+    };
+    let named = table.iter().map(|key| Ok((key.name, parse(key)?)));
+    named.collect::<Result<Vec<_>, _>>().map(Vec::into_iter)
+}
+
+/// Converts the value of an option to the type of its field. Fields are in the order of the table.
+pub(crate) fn next_field<T: OptionType>(values: &mut ParsedValues, name: &str) -> T {
+    let found = values.find(|(key, _)| *key == name);
+    let (_, value) = found.expect("the table has a row for every field");
+    value.map_or_else(T::null, T::from_value)
+}
+
+pub(super) fn convert_unit(text: &str, factor: i64) -> String {
+    match text.trim().parse::<i64>() {
+        Ok(number) if factor != 1 => number.saturating_mul(factor).to_string(),
+        Ok(_) | Err(_) => text.to_owned(),
+    }
+}

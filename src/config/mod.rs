@@ -2,16 +2,25 @@
 //!
 //! - [`key`]: the properties of an option, and the macro that declares options
 //! - [`value`]: parses and prints values; its error texts are those of Kafka
+//! - [`validator`]: the values that an option accepts
+//! - [`error`]: why an option is invalid
 //! - [`encoding`]: decodes the bytes of `server.properties`
 //! - [`properties`]: the format of `server.properties`, the `KAFKA_*` variables, and the defaults
 //!   of a single node
+//! - [`raw_options`]: the texts of the options that are set
 //! - [`origin`]: records the line or variable that sets an option, for warnings and errors
 //! - [`spelling`]: finds the option that an unknown name was meant to be
 //! - [`foreign`]: the options of brokers with ZooKeeper, and the variables of Bitnami's image
-//! - [`broker_keys`], [`topic`], [`group`], [`client_metrics`], [`quota`]: the tables of options
+//! - [`broker_keys`]: the table of the options of a broker
+//! - [`topic`]: the options of a topic
+//! - [`group`]: the options of a group
+//! - [`client_metrics`]: the options of a subscription to client metrics
+//! - [`quota`]: the tables of quotas
 //! - [`broker`]: values that follow from several options of a broker
+//! - [`roles`]: the roles of a node and its place in the cluster
 //! - [`consistency`]: conditions among several options, without which a node does not start
 //! - [`listeners`]: the addresses of listeners and their security protocols
+//! - [`listener_options`]: reads them from the options of a node
 //! - [`tls`]: the options of TLS, of a listener or a client
 //! - [`options`]: the current options of a running node
 //! - [`describe`]: the options in the responses of DescribeConfigs and CreateTopics
@@ -38,6 +47,7 @@ pub(crate) mod error;
 pub(crate) mod foreign;
 pub(crate) mod group;
 pub(crate) mod key;
+mod listener_options;
 pub(crate) mod listeners;
 pub(crate) mod markdown;
 pub(crate) mod options;
@@ -47,19 +57,22 @@ pub(crate) mod origin;
 mod origin_test;
 pub(crate) mod properties;
 pub(crate) mod quota;
+pub(crate) mod raw_options;
+pub(crate) mod roles;
 pub(crate) mod spelling;
 #[cfg(test)]
 mod table_test;
 pub(crate) mod tls;
 pub(crate) mod topic;
+pub(crate) mod validator;
 pub(crate) mod value;
 
 use std::collections::BTreeMap;
 
-pub(crate) use self::broker::{Membership, Voter};
 pub(crate) use self::broker_keys::BrokerConfig;
 pub(crate) use self::error::{ConfigError, ErrorKind};
 pub(crate) use self::listeners::{Endpoint, SecurityProtocol};
+pub(crate) use self::roles::{Membership, Voter};
 pub(crate) use self::topic::{CompressionType, TimestampType, TopicConfig};
 
 /// The texts of options by name, from a file or for one resource.

@@ -6,11 +6,10 @@ use std::sync::Arc;
 use super::broker;
 use super::encoding::DecodedText;
 use super::error::ConfigError;
-use super::key::ConfigType;
 use super::listeners::{self, Endpoint};
 use super::properties::{self, MalformedEscape};
 use super::spelling;
-use super::value::{parse_list, trim_like_java};
+use super::value::{ConfigType, parse_list, trim_like_java};
 
 /// The place that sets an option.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,7 +2,6 @@
 //! `KAFKA_*` variables of the official image, the defaults of a single node, and placeholders.
 
 use super::OptionValues;
-use super::foreign::{self, BITNAMI_PREFIX};
 
 /// One entry of a properties file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -225,7 +224,7 @@ pub(crate) fn option_of_variable(name: &str) -> Option<String> {
     if NON_OPTION_VARIABLES.contains(&name) {
         return None;
     }
-    if let Some(option) = foreign::option_of_bitnami_variable(rest) {
+    if let Some(option) = option_of_bitnami_variable(rest) {
         return Some(option);
     }
     let rest = name.strip_prefix(BITNAMI_PREFIX).unwrap_or(rest);
@@ -316,6 +315,22 @@ const ADDRESS_OPTIONS: &[&str] = &[
     "controller.listener.names",
     "process.roles",
 ];
+
+/// The prefix with which Bitnami's image sets any option.
+pub(super) const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
+
+/// The option that one of Bitnami's own variables sets, by the variable's name without `KAFKA_`.
+pub(super) fn option_of_bitnami_variable(name: &str) -> Option<String> {
+    match name {
+        "KRAFT_CLUSTER_ID" => Some("cluster.id".to_owned()),
+        "TLS_CLIENT_AUTH" => Some("ssl.client.auth".to_owned()),
+        _ => {
+            let listener = name.strip_prefix("TLS_")?.strip_suffix("_CLIENT_AUTH")?;
+            let listener = listener.to_lowercase();
+            Some(format!("listener.name.{listener}.ssl.client.auth"))
+        }
+    }
+}
 
 #[cfg(test)]
 mod tests {

@@ -1,10 +1,47 @@
-//! Parses, validates and prints the values of options like Kafka's `ConfigDef`.
+//! Parses and prints the values of options like Kafka's `ConfigDef`.
 
-use std::borrow::Cow;
 use std::fmt;
 
 use super::error::ConfigError;
-use super::key::{ConfigKey, ConfigType, DefaultValue, Validator};
+
+/// The types of Kafka's `ConfigDef`, with their numbers in DescribeConfigs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(i8)]
+pub(crate) enum ConfigType {
+    Unknown = 0,
+    Boolean = 1,
+    String = 2,
+    Int = 3,
+    Short = 4,
+    Long = 5,
+    Double = 6,
+    List = 7,
+    Class = 8,
+    Password = 9,
+}
+
+impl ConfigType {
+    /// The number of this type in DescribeConfigs.
+    pub(crate) fn id(self) -> i8 {
+        self as i8
+    }
+
+    /// The name of this type in Kafka's error texts.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Unknown => "UNKNOWN",
+            Self::Boolean => "BOOLEAN",
+            Self::String => "STRING",
+            Self::Int => "INT",
+            Self::Short => "SHORT",
+            Self::Long => "LONG",
+            Self::Double => "DOUBLE",
+            Self::List => "LIST",
+            Self::Class => "CLASS",
+            Self::Password => "PASSWORD",
+        }
+    }
+}
 
 /// A parsed value. Parsing also checks the range of 16-bit and 32-bit integers.
 #[derive(Debug, Clone, PartialEq)]
@@ -140,175 +177,6 @@ pub(crate) fn print_double(value: f64) -> String {
     }
 }
 
-impl Validator {
-    /// Returns an error for an invalid value, with the text of Kafka's validator.
-    pub(crate) fn check(&self, name: &str, value: &ConfigValue) -> Result<(), ConfigError> {
-        let refuse = |why: fmt::Arguments<'_>| Err(ConfigError::invalid_value(name, value, why));
-        match (self, value) {
-            (Self::AtLeast(least), ConfigValue::Integer(n)) if n < least => {
-                refuse(format_args!("Value must be at least {least}"))
-            }
-            (Self::Between(least, _), ConfigValue::Integer(n)) if n < least => {
-                refuse(format_args!("Value must be at least {least}"))
-            }
-            (Self::Between(_, most), ConfigValue::Integer(n)) if n > most => {
-                refuse(format_args!("Value must be no more than {most}"))
-            }
-            (Self::BetweenReal(least, _), ConfigValue::Double(n)) if n < least => {
-                refuse(format_args!("Value must be at least {least}"))
-            }
-            (Self::BetweenReal(_, most), ConfigValue::Double(n)) if n > most => {
-                refuse(format_args!("Value must be no more than {most}"))
-            }
-            (Self::BetweenOr(least, most, also), ConfigValue::Integer(n))
-                if !(least..=most).contains(&n) && n != also =>
-            {
-                refuse(format_args!(
-                    "Value must be between {least} and {most} or equal to {also}"
-                ))
-            }
-            (Self::OneOf(words), ConfigValue::Text(text)) => check_one_of(words, name, text),
-            (Self::OneOf(words), ConfigValue::List(items)) => items
-                .iter()
-                .try_for_each(|item| check_one_of(words, name, item)),
-            (Self::OneOfAnyCase(words), ConfigValue::Text(text))
-                if !words.iter().any(|word| word.eq_ignore_ascii_case(text)) =>
-            {
-                refuse(format_args!(
-                    "String must be one of (case insensitive): {}",
-                    words.join(", ")
-                ))
-            }
-            (Self::NonEmptyText, ConfigValue::Text(text)) if text.is_empty() => {
-                refuse(format_args!("String must be non-empty"))
-            }
-            (Self::ThrottledReplicas, ConfigValue::List(items))
-                if !are_throttled_replicas(items) =>
-            {
-                refuse(format_args!(
-                    "{name} must be the literal '*' or a list of replicas in the following format: \
-                     [partitionId]:[brokerId],[partitionId]:[brokerId],..."
-                ))
-            }
-            (Self::OffsetReset, ConfigValue::Text(text)) if !is_offset_reset(text) => {
-                refuse(format_args!(
-                    "Invalid value `{text}` for configuration {name}. The value must be either \
-                 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'."
-                ))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// The valid values as in Kafka's documentation; a dash if every value is valid.
-    pub(crate) fn describe(&self) -> String {
-        match self {
-            Self::Any => "-".to_owned(),
-            Self::AtLeast(least) => format!("[{least},...]"),
-            Self::Between(least, most) => format!("[{least},...,{most}]"),
-            Self::BetweenReal(least, most) => format!("[{least},...,{most}]"),
-            Self::BetweenOr(least, most, also) => format!("[{least},...,{most}] or {also}"),
-            Self::OneOf(words) => format!("[{}]", words.join(", ")),
-            Self::OneOfAnyCase(words) => format!("(case insensitive) [{}]", words.join(", ")),
-            Self::NonEmptyText => "non-empty string".to_owned(),
-            Self::NonNullText => "non-null string".to_owned(),
-            Self::NonEmptyList => "non-empty list".to_owned(),
-            Self::ThrottledReplicas => {
-                "[partitionId]:[brokerId],[partitionId]:[brokerId],...".to_owned()
-            }
-            Self::OffsetReset => "[latest, earliest, by_duration:PnDTnHnMn.nS]".to_owned(),
-            Self::ClientMatch => {
-                format!(
-                    "key=regex of {}",
-                    super::client_metrics::MATCH_KEYS.join(", ")
-                )
-            }
-            Self::Positive => "> 0".to_owned(),
-        }
-    }
-}
-
-fn check_one_of(words: &[&str], name: &str, text: &str) -> Result<(), ConfigError> {
-    if words.contains(&text) {
-        return Ok(());
-    }
-    let why = format_args!("String must be one of: {}", words.join(", ")).to_string();
-    Err(ConfigError::invalid_value(name, text, why))
-}
-
-fn are_throttled_replicas(items: &[String]) -> bool {
-    let number = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-    let pair = |item: &String| {
-        item.split_once(':')
-            .is_some_and(|(partition, broker)| number(partition) && number(broker))
-    };
-    matches!(items, [one] if one == "*") || items.iter().all(pair)
-}
-
-fn is_offset_reset(text: &str) -> bool {
-    match text.strip_prefix("by_duration:") {
-        Some(duration) => parse_duration_ms(duration).is_some_and(|ms| ms >= 0),
-        None => text == "latest" || text == "earliest",
-    }
-}
-
-/// Parses an ISO 8601 duration with days, hours, minutes and seconds (`P1DT2H3M4.5S`) into
-/// milliseconds, in the forms that `java.time.Duration` accepts.
-pub(crate) fn parse_duration_ms(text: &str) -> Option<i64> {
-    let (sign, text) = match text.strip_prefix('-') {
-        Some(rest) => (-1, rest),
-        None => (1, text.strip_prefix('+').unwrap_or(text)),
-    };
-    let text = text.to_ascii_uppercase();
-    let text = text.strip_prefix('P')?;
-    let (date, time) = match text.split_once('T') {
-        Some((_, "")) => return None,
-        Some((date, time)) => (date, time),
-        None => (text, ""),
-    };
-    if date.is_empty() && time.is_empty() {
-        return None;
-    }
-    let days = parse_duration_part(date, &[('D', 86_400_000)])?;
-    let rest = parse_duration_part(time, &[('H', 3_600_000), ('M', 60_000), ('S', 1000)])?;
-    days.checked_add(rest)?.checked_mul(sign)
-}
-
-/// Adds up numbers with units; each unit may occur once, in order.
-fn parse_duration_part(mut text: &str, mut units: &[(char, i64)]) -> Option<i64> {
-    let mut total: i64 = 0;
-    while !text.is_empty() {
-        let end = text.find(|c: char| c.is_ascii_alphabetic())?;
-        let (number, tail) = text.split_at(end);
-        let unit = tail.chars().next()?;
-        let place = units.iter().position(|(name, _)| *name == unit)?;
-        let scale = units.get(place)?.1;
-        let part = match number.split_once('.') {
-            Some((whole, fraction)) if unit == 'S' => parse_seconds_ms(whole, fraction)?,
-            Some(_) => return None,
-            None => number.parse::<i64>().ok()?.checked_mul(scale)?,
-        };
-        total = total.checked_add(part)?;
-        text = tail.get(1..)?;
-        units = units.get(place + 1..)?;
-    }
-    Some(total)
-}
-
-fn parse_seconds_ms(whole: &str, fraction: &str) -> Option<i64> {
-    if fraction.len() > 9 || !fraction.bytes().all(|b| b.is_ascii_digit()) {
-        return None;
-    }
-    let thousandths: i64 = format!("{fraction:0<3}").get(..3)?.parse().ok()?;
-    let seconds: i64 = whole.parse().ok()?;
-    let thousandths = if whole.starts_with('-') {
-        -thousandths
-    } else {
-        thousandths
-    };
-    seconds.checked_mul(1000)?.checked_add(thousandths)
-}
-
 /// A Rust type that can store the value of an option.
 pub(crate) trait OptionType: Sized {
     /// The type that DescribeConfigs reports for the option.
@@ -321,37 +189,6 @@ pub(crate) trait OptionType: Sized {
     fn null() -> Self {
         unreachable!("only an Option can be null")
     }
-}
-
-/// The names and values of options, in the order of their table; `None` for null.
-type ParsedValues = std::vec::IntoIter<(&'static str, Option<ConfigValue>)>;
-
-/// Parses the values of all options in a table.
-///
-/// This function does not depend on the types of the fields. Parsing each field in generated code
-/// would make one function of a hundred thousand instructions.
-pub(crate) fn parse_table<'a>(
-    table: &[ConfigKey],
-    given: &dyn Fn(&str) -> Option<Cow<'a, str>>,
-) -> Result<ParsedValues, ConfigError> {
-    let parse = |key: &ConfigKey| match (given(key.name), key.default) {
-        (Some(text), _) => key.parse(&text).map(Some),
-        (None, DefaultValue::Text(text)) => key.parse(text).map(Some),
-        (None, DefaultValue::Null) => Ok(None),
-        (None, DefaultValue::Required) => Err(ConfigError::invalid_config(format!(
-            "Missing required configuration \"{}\" which has no default value.",
-            key.name
-        ))),
-    };
-    let named = table.iter().map(|key| Ok((key.name, parse(key)?)));
-    named.collect::<Result<Vec<_>, _>>().map(Vec::into_iter)
-}
-
-/// Converts the value of an option to the type of its field. Fields are in the order of the table.
-pub(crate) fn next_field<T: OptionType>(values: &mut ParsedValues, name: &str) -> T {
-    let found = values.find(|(key, _)| *key == name);
-    let (_, value) = found.expect("the table has a row for every field");
-    value.map_or_else(T::null, T::from_value)
 }
 
 impl<T: OptionType> OptionType for Option<T> {
@@ -433,10 +270,8 @@ mod tests {
     use super::*;
     use crate::config::ErrorKind;
 
-    fn refusal(kind: ConfigType, valid: Validator, text: &str) -> String {
-        let error = parse(kind, "k", text)
-            .and_then(|value| valid.check("k", &value))
-            .unwrap_err();
+    fn refusal(kind: ConfigType, text: &str) -> String {
+        let error = parse(kind, "k", text).unwrap_err();
         assert_eq!(error.kind, ErrorKind::InvalidConfig);
         error.message
     }
@@ -451,12 +286,12 @@ mod tests {
             parse(ConfigType::Int, "k", "+5"),
             Ok(ConfigValue::Integer(5))
         );
-        let text = refusal(ConfigType::Int, Validator::Any, "99999999999");
+        let text = refusal(ConfigType::Int, "99999999999");
         assert_eq!(
             text,
             "Invalid value 99999999999 for configuration k: Not a number of type INT"
         );
-        let text = refusal(ConfigType::Short, Validator::Any, "");
+        let text = refusal(ConfigType::Short, "");
         assert_eq!(
             text,
             "Invalid value  for configuration k: Not a number of type SHORT"
@@ -469,7 +304,7 @@ mod tests {
             parse(ConfigType::Boolean, "k", "TRUE"),
             Ok(ConfigValue::Boolean(true))
         );
-        let text = refusal(ConfigType::Boolean, Validator::Any, "yes");
+        let text = refusal(ConfigType::Boolean, "yes");
         assert_eq!(
             text,
             "Invalid value yes for configuration k: Expected value to be either true or false"
@@ -504,80 +339,5 @@ mod tests {
         assert_eq!(parse_double("-Infinity"), Some(f64::NEG_INFINITY));
         assert_eq!(parse_double("inf"), None);
         assert_eq!(parse_double("x"), None);
-    }
-
-    #[test]
-    fn errors_name_the_violated_limit() {
-        let real = ConfigType::Double;
-        let share = Validator::BetweenReal(0.0, 1.0);
-        assert_eq!(
-            refusal(real, share, "1.5"),
-            "Invalid value 1.5 for configuration k: Value must be no more than 1"
-        );
-        assert_eq!(
-            refusal(real, share, "-1"),
-            "Invalid value -1.0 for configuration k: Value must be at least 0"
-        );
-        assert_eq!(
-            refusal(ConfigType::Int, Validator::BetweenOr(1, 9, -1), "0"),
-            "Invalid value 0 for configuration k: Value must be between 1 and 9 or equal to -1"
-        );
-        assert_eq!(
-            refusal(ConfigType::Int, Validator::AtLeast(1_048_576), "1000"),
-            "Invalid value 1000 for configuration k: Value must be at least 1048576"
-        );
-    }
-
-    #[test]
-    fn a_list_is_refused_for_its_first_bad_item() {
-        assert_eq!(
-            refusal(
-                ConfigType::List,
-                Validator::OneOf(&["compact", "delete"]),
-                "compact,bogus"
-            ),
-            "Invalid value bogus for configuration k: String must be one of: compact, delete"
-        );
-    }
-
-    #[test]
-    fn throttled_replicas_are_pairs_or_one_star() {
-        let check = |text| {
-            Validator::ThrottledReplicas.check("k", &parse(ConfigType::List, "k", text).unwrap())
-        };
-        assert_eq!(check("*"), Ok(()));
-        assert_eq!(check("1:2, 3:4"), Ok(()));
-        assert_eq!(check(""), Ok(()));
-        assert!(
-            check("*,1:2")
-                .unwrap_err()
-                .message
-                .starts_with("Invalid value [*, 1:2] for")
-        );
-        assert!(check("abc").is_err());
-    }
-
-    #[test]
-    fn an_offset_reset_accepts_a_duration() {
-        for good in [
-            "latest",
-            "earliest",
-            "by_duration:P1D",
-            "by_duration:PT1H30M",
-            "by_duration:PT0.5S",
-        ] {
-            assert!(is_offset_reset(good), "{good}");
-        }
-        for bad in [
-            "",
-            "EARLIEST",
-            "by_duration:x",
-            "by_duration:-P1D",
-            "by_duration:P",
-            "by_duration:P1DT",
-        ] {
-            assert!(!is_offset_reset(bad), "{bad}");
-        }
-        assert_eq!(parse_duration_ms("P1DT2H3M4.5S"), Some(93_784_500));
     }
 }

@@ -11,8 +11,8 @@ use std::path::Path;
 
 use regex_lite::Regex;
 
-use crate::config::broker::RawOptions;
 use crate::config::describe::{self, ConfigLayers};
+use crate::config::raw_options::RawOptions;
 use crate::config::value::parse_list;
 use crate::config::{ConfigError, OptionValues, encoding, properties};
 use crate::os::disk::Disk;

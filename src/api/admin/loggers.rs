@@ -15,7 +15,7 @@ use self::names::LOGGER_NAMES;
 use crate::api::context::NodeContext;
 use crate::api::text::invalid_request;
 use crate::config::describe::{ConfigEntry, ConfigSource};
-use crate::config::key::ConfigType;
+use crate::config::value::ConfigType;
 use crate::os::log_levels::{self, LogLevel};
 use crate::protocol::error::{ErrorCode, Refusal};
 
