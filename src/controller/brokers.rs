@@ -9,13 +9,12 @@ use tracing::{info, warn};
 use crate::base::{DirectoryId, NodeId};
 use crate::machine::Now;
 use crate::metadata::image::brokers::{BrokerRegistration, SupportedLevels};
-use crate::metadata::image::features::METADATA_VERSION;
 use crate::metadata::image::topics::{Partition, Topic};
 use crate::metadata::record::{
     BrokerRegistrationChangeRecord, FeatureRange, Record, RegisterBrokerRecord,
     RegisterControllerRecord, UnregisterBrokerRecord,
 };
-use crate::metadata::version::MetadataVersion;
+use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
 use crate::protocol::error::{ErrorCode, Refusal};
 
 use super::decision::{ControllerResult, Decision};

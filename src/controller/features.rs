@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use crate::config::order;
 use crate::metadata::image::brokers::SupportedLevels;
 use crate::metadata::image::features::{
-    ELIGIBLE_LEADER_REPLICAS_VERSION, GROUP_VERSION, KRAFT_VERSION, METADATA_VERSION,
-    SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION,
+    ELIGIBLE_LEADER_REPLICAS_VERSION, GROUP_VERSION, KRAFT_VERSION, SHARE_VERSION, STREAMS_VERSION,
+    TRANSACTION_VERSION,
 };
 use crate::metadata::record::{ClearElrRecord, FeatureLevelRecord, NoOpRecord, Record};
-use crate::metadata::version::MetadataVersion;
+use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
 use crate::protocol::error::{ErrorCode, Refusal};
 
 use super::decision::{ControllerResult, Decision};

@@ -1,8 +1,9 @@
 //! Tests of feature levels, and of clusters with an older metadata.version.
 
 use crate::base::{DirectoryId, NodeId};
-use crate::metadata::image::features::{KRAFT_VERSION, METADATA_VERSION};
+use crate::metadata::image::features::KRAFT_VERSION;
 use crate::metadata::record::Record;
+use crate::metadata::version::METADATA_VERSION;
 
 use super::features;
 use super::requests::{

@@ -13,10 +13,10 @@ use crate::machine::testkit::{ReplayableMachine, Scenario};
 use crate::metadata::bootstrap;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::{DynamicOptions, Resource, ResourceType};
-use crate::metadata::image::features::METADATA_VERSION;
 use crate::metadata::image::tests::image_from_records;
 use crate::metadata::image::topics::Partition;
 use crate::metadata::record::{Endpoint, Record};
+use crate::metadata::version::METADATA_VERSION;
 use crate::protocol::error::{ErrorCode, Refusal};
 
 use super::config_rules::ConfigRules;

@@ -4,14 +4,13 @@
 use super::image::MetadataImage;
 use super::image::configs::Resource;
 use super::image::features::{
-    ELIGIBLE_LEADER_REPLICAS_VERSION, GROUP_VERSION, METADATA_VERSION, SHARE_VERSION,
-    TRANSACTION_VERSION,
+    ELIGIBLE_LEADER_REPLICAS_VERSION, GROUP_VERSION, SHARE_VERSION, TRANSACTION_VERSION,
 };
 use super::record::{
     AbortTransactionRecord, BeginTransactionRecord, ConfigRecord, EndTransactionRecord,
     FeatureLevelRecord, Record,
 };
-use super::version::MetadataVersion;
+use super::version::{METADATA_VERSION, MetadataVersion};
 
 /// The features that Kafka 4.1 finalizes in a new cluster. Disabled features have no record.
 pub(crate) fn default_feature_records() -> Vec<Record> {

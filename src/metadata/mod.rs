@@ -3,14 +3,12 @@
 //! - `record`: all metadata records and their encoding
 //! - `image`: the state that results from replaying the records
 //! - `names`: valid topic names
-//! - `changes`: the parts of the image that a batch of records changed
 //! - `view`: queries on the image for request handlers
 //! - `version`: the record versions that each metadata.version allows
 //! - `releases`: the releases of Kafka by their metadata.version
 //! - `bootstrap`: the first records of a new cluster
 
 pub(crate) mod bootstrap;
-pub(crate) mod changes;
 pub(crate) mod image;
 pub(crate) mod names;
 pub(crate) mod record;

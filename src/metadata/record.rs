@@ -13,8 +13,7 @@ use crate::base::{
 };
 use crate::protocol::codec::{self, Field, Malformed, RawTaggedFields, Reader, Writer, message};
 
-use super::image::features::METADATA_VERSION;
-use super::version::MetadataVersion;
+use super::version::{METADATA_VERSION, MetadataVersion};
 
 const FRAME_VERSION: u32 = 1;
 

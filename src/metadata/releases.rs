@@ -2,10 +2,10 @@
 //! cluster gets (org.apache.kafka.server.common.Feature).
 
 use super::image::features::{
-    ELIGIBLE_LEADER_REPLICAS_VERSION, GROUP_VERSION, KRAFT_VERSION, METADATA_VERSION,
-    SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION,
+    ELIGIBLE_LEADER_REPLICAS_VERSION, GROUP_VERSION, KRAFT_VERSION, SHARE_VERSION, STREAMS_VERSION,
+    TRANSACTION_VERSION,
 };
-use super::version::MetadataVersion;
+use super::version::{METADATA_VERSION, MetadataVersion};
 
 /// The names of the levels of metadata.version, from [`MetadataVersion::OLDEST`] on.
 const NAMES: [&str; 21] = [

@@ -1,6 +1,9 @@
 //! The feature metadata.version, which determines the records that the metadata log may contain and
 //! their versions (org.apache.kafka.server.common.MetadataVersion).
 
+/// The feature that determines which metadata records may be written.
+pub(crate) const METADATA_VERSION: &str = "metadata.version";
+
 /// A level of the feature metadata.version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MetadataVersion(pub(crate) i16);

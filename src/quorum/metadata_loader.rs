@@ -10,8 +10,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::metadata::changes::Changes;
 use crate::metadata::image::MetadataImage;
+use crate::metadata::image::changes::Changes;
 use crate::metadata::record::Record;
 use crate::protocol::records::batch::Batch;
 use crate::protocol::records::record::{BadRecord, Records};

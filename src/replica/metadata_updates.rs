@@ -15,14 +15,13 @@ use super::partition::{Partition, Removal};
 use crate::base::{DirectoryId, NodeId, TopicId, TopicPartition};
 use crate::log::dirs::CreateLogError;
 use crate::log::dirs::log_dir::NewLog;
-use crate::metadata::changes::Changes;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::brokers::{EMPTY, LOST};
+use crate::metadata::image::changes::Changes;
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::metadata::image::topics::{self, Topic};
 use crate::metadata::names;
-use crate::os::clock;
-use crate::os::tasks;
+use crate::os::{clock, tasks};
 
 /// Number of partitions per thread.
 const PARTITIONS_PER_THREAD: usize = 8;

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use crate::base::NodeId;
 use crate::log::layout::MetaProperties;
-use crate::metadata::changes::Changes;
 use crate::metadata::image::MetadataImage;
+use crate::metadata::image::changes::Changes;
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::os::clock;
 use crate::quorum::{MetadataCopy, Rebuild};

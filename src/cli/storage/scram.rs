@@ -7,9 +7,8 @@ use std::num::NonZeroU32;
 use base64::Engine;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 
-use crate::metadata::image::features::METADATA_VERSION;
 use crate::metadata::record::{Record, UserScramCredentialRecord};
-use crate::metadata::version::MetadataVersion;
+use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
 use crate::os::random;
 use crate::security::scram::{ITERATIONS, Mechanism};
 

@@ -9,7 +9,8 @@ use crate::metadata::record::{
     RegisterControllerRecord,
 };
 
-use super::{ReplayError, changed_keys};
+use super::changed_keys::changed_keys;
+use super::error::ReplayError;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Brokers(Arc<HashMap<NodeId, Arc<BrokerRegistration>>>);

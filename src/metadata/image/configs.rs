@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use crate::metadata::record::{ConfigRecord, Record};
 
-use super::{ReplayError, changed_keys};
+use super::changed_keys::changed_keys;
+use super::error::ReplayError;
 
 /// The type of a resource with dynamic options (ConfigResource.Type).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

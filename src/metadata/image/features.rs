@@ -4,10 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::metadata::record::{FeatureLevelRecord, Record};
-use crate::metadata::version::MetadataVersion;
+use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
 
-/// The feature that determines which metadata records may be written.
-pub(crate) const METADATA_VERSION: &str = "metadata.version";
 /// The feature that enables eligible leader replicas (KIP-966).
 pub(crate) const ELIGIBLE_LEADER_REPLICAS_VERSION: &str = "eligible.leader.replicas.version";
 /// The feature that determines the available group protocols (KIP-848).

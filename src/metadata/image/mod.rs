@@ -5,30 +5,38 @@
 //!
 //! - `topics`: topics, partitions, leaders, in-sync and eligible leader replicas, reassignments
 //! - `brokers`: registrations of brokers and controllers, fencing, log directories
-//! - `configs`: dynamic options by resource; `features`: finalized feature levels
-//! - `quotas`: client quotas; `security`: ACLs, SCRAM credentials, delegation tokens
+//! - `configs`: dynamic options by resource
+//! - `features`: finalized feature levels
+//! - `quotas`: client quotas
+//! - `security`: ACLs, SCRAM credentials, delegation tokens
+//! - `changes`: the parts of the image that a batch of records changed
+//! - `difference`: the changes between two images
+//! - `changed_keys`: compares two versions of a map
+//! - `error`: why a record cannot be replayed
 
 pub(crate) mod brokers;
+mod changed_keys;
+pub(crate) mod changes;
 pub(crate) mod configs;
+mod difference;
+mod error;
 pub(crate) mod features;
 pub(crate) mod quotas;
 pub(crate) mod security;
 pub(crate) mod topics;
 
-use std::collections::{BTreeSet, HashMap};
-use std::hash::Hash;
-
+use self::brokers::{Brokers, Controllers};
+use self::changes::Changes;
+use self::configs::Configs;
+use self::features::Features;
+use self::quotas::Quotas;
+use self::security::{Acls, Scram, Tokens};
+use self::topics::Topics;
 use crate::base::{NodeId, ProducerId, TopicId};
-use crate::metadata::changes::Changes;
 use crate::metadata::record::{ProducerIdsRecord, Record};
 use crate::metadata::version::MetadataVersion;
 
-use brokers::{Brokers, Controllers};
-use configs::Configs;
-use features::Features;
-use quotas::Quotas;
-use security::{Acls, Scram, Tokens};
-use topics::Topics;
+pub(crate) use self::error::ReplayError;
 
 /// The state of the cluster at one offset of its metadata log.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -46,29 +54,6 @@ pub(crate) struct MetadataImage {
     pub(crate) tokens: Tokens,
     /// The records of the open metadata transaction (KIP-868), which take effect when it ends.
     open_transaction: Option<Vec<Record>>,
-}
-
-/// An error for a record that contradicts earlier records, which no controller would write.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum ReplayError {
-    #[error("no topic has the id {0}")]
-    UnknownTopic(TopicId),
-    #[error("a topic named {0} exists already")]
-    DuplicateTopic(String),
-    #[error("topic {0} has no partition {1}")]
-    UnknownPartition(TopicId, i32),
-    /// The record refers to a broker that is not registered with this broker epoch.
-    #[error("broker {0} is not registered with epoch {1}")]
-    UnknownBroker(NodeId, i64),
-    /// The record contains an undefined value for a field such as the resource type.
-    #[error("{0} is not a valid {1}")]
-    InvalidCode(i8, &'static str),
-    /// The record lists different numbers of replicas and log directories.
-    #[error("partition {1} of topic {0} has different numbers of directories and replicas")]
-    Directories(TopicId, i32),
-    /// A metadata transaction starts inside another one, or ends without a start.
-    #[error("a metadata transaction starts inside another one or ends without a start")]
-    Transaction,
 }
 
 impl MetadataImage {
@@ -183,23 +168,6 @@ impl MetadataImage {
         changes.add_record(record);
         Ok(())
     }
-}
-
-/// The keys whose values differ between two maps, including those that only one of them contains.
-fn changed_keys<K, V>(before: &HashMap<K, V>, after: &HashMap<K, V>) -> BTreeSet<K>
-where
-    K: Clone + Eq + Hash + Ord,
-    V: PartialEq,
-{
-    let changed = after
-        .iter()
-        .filter(|(key, value)| before.get(*key) != Some(*value));
-    let removed = before.keys().filter(|key| !after.contains_key(*key));
-    changed
-        .map(|(key, _)| key)
-        .chain(removed)
-        .cloned()
-        .collect()
 }
 
 #[cfg(test)]

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::base::{DirectoryId, FastMap, LeaderEpoch, NodeId, PartitionEpoch, TopicId};
-use crate::metadata::changes::Changes;
+use crate::metadata::image::changes::Changes;
 use crate::metadata::record::{
     NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord, PartitionRecord, Record, TopicRecord,
 };
 
-use super::ReplayError;
+use super::error::ReplayError;
 
 /// All topics, by id and by name.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -17,8 +17,8 @@ use crate::log::testkit::{
     batch, client_append, coordinator_append, found_slice, marker_batch, new_log, open_log_dirs,
     producer_batch, read_batches, segment_bytes, single, write_file,
 };
-use crate::metadata::changes::Changes;
 use crate::metadata::image::MetadataImage;
+use crate::metadata::image::changes::Changes;
 use crate::metadata::record::{PartitionRecord, Record, TopicRecord};
 use crate::os::clock;
 use crate::os::disk::{Disk, TempDir};

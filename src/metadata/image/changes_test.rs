@@ -3,6 +3,7 @@
 
 use super::*;
 use crate::base::{DirectoryId, LeaderEpoch, PartitionEpoch, ProducerId, Uuid};
+use crate::metadata::image::MetadataImage;
 use crate::metadata::image::brokers::{BrokerRegistration, ControllerRegistration};
 use crate::metadata::image::configs::DynamicOptions;
 use crate::metadata::image::features::Features;
