@@ -132,8 +132,6 @@ const WITH_CIRCLES: &[&str] = &[
 
     "os",
 
-    "protocol",
-
     "security",
 
     "sim",

@@ -1,15 +1,20 @@
 //! The Kafka protocol: frames, headers, requests, responses, record batches and error codes.
 //!
-//! - `frame`, `header`: frames and headers of requests and responses.
-//! - `request`: decodes request bodies. - `text`: decodes strings that are not valid UTF-8.
-//! - `chunk`, `fetch`: Fetch responses that send records directly from log files.
+//! - `frame`: the frames of requests and responses.
+//! - `header`: their headers.
+//! - `request`: decodes request bodies.
+//! - `text`: decodes strings that are not valid UTF-8.
+//! - `chunk`: the parts of a response, in memory or in a file.
+//! - `fetch`: Fetch responses that send records directly from log files.
 //! - `produce`: Produce responses.
-//! - `follower_fetch`, `alter_partition`: the requests that followers and leaders send.
+//! - `follower_fetch`: the Fetch requests that followers send.
+//! - `alter_partition`: the AlterPartition requests that leaders send.
 //! - `records`: record batches and their records.
 //! - `codec`: encodes and decodes the messages that the `kafka_protocol` crate does not have.
 //! - `error`: error codes and refusals.
 //! - `subscription`: subscriptions and assignments of consumer groups.
-//! - `voter`: the API for messages between controllers. - `tags`: fields added to Kafka's messages.
+//! - `voter`: the API for messages between controllers.
+//! - `tags`: fields added to Kafka's messages.
 //! - `process_check`: the field that shows whether a connection leads straight to a process.
 
 pub(crate) mod alter_partition;

@@ -8,8 +8,8 @@
 use super::filter::{BatchRetention, FilteredBatch, RetainedBytes, empty_batch};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::build::BatchBuilder;
-use crate::protocol::records::legacy::{BadMessages, DECOMPRESSED_BYTES_MAX, LegacyBatch, Message};
-use crate::protocol::records::record::BadRecord;
+use crate::protocol::records::legacy::{DECOMPRESSED_BYTES_MAX, LegacyBatch, Message};
+use crate::protocol::records::record::{BadMessages, BadRecord};
 
 /// Removes the messages of a batch for which `is_retained` returns false.
 ///

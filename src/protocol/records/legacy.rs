@@ -16,7 +16,7 @@ use std::io::{self, BufReader, Read};
 
 use super::batch::{BadBatch, CommonHeader, LOG_OVERHEAD, TimestampType};
 use super::compress::{self, Codec, Decompressor};
-use super::record::BadRecord;
+use super::record::{BadMessages, BadRecord};
 
 /// The minimum length of a message in bytes: offset, size, checksum, magic, attributes and eight
 /// more bytes. These are the timestamp in format 1, and the sizes of key and value in format 0.
@@ -31,25 +31,6 @@ const LOG_APPEND_TIME: i8 = 0x08;
 
 /// Maximum decompressed bytes: Kafka's limit less the larger size of records in format 2.
 pub(crate) const DECOMPRESSED_BYTES_MAX: u64 = i32::MAX as u64 - 1024;
-
-/// The reason why the messages of a batch in format 0 or 1 are invalid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum BadMessages {
-    #[error("a wrapper message has no value")]
-    NoValue,
-    #[error("a wrapper message contains no messages")]
-    Empty,
-    #[error("a wrapper message uses {0:?}, which its format does not support")]
-    Codec(Codec),
-    #[error("a message inside a wrapper message is compressed")]
-    Nested,
-    #[error("a message has offset {offset}, expected {from} to {to}")]
-    Offset { offset: i64, from: i64, to: i64 },
-    #[error("a message has the invalid timestamp {0}")]
-    Timestamp(i64),
-    #[error("a message, key or value has an invalid size")]
-    Size,
-}
 
 /// A complete batch in format 0 or 1.
 #[derive(Clone, Copy, Debug)]

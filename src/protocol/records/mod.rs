@@ -4,10 +4,11 @@
 //! - [`batch`]: batch headers and their validation, and buffers with several batches
 //! - [`record`]: the records inside a batch, and their validation without copies
 //! - [`build`]: creates batches
-//! - [`compress`]: compression codecs with a limit on the decompressed size; [`lz4_high`]: LZ4 at
-//!   other levels than the default
+//! - [`compress`]: compression codecs with a limit on the decompressed size
+//! - [`lz4_high`]: LZ4 at other levels than the default
 //! - [`checksum`][]: CRC-32C
-//! - [`legacy`]: batches in formats 0 and 1; [`any_batch`]: batches in any format
+//! - [`legacy`]: batches in formats 0 and 1
+//! - [`any_batch`]: batches in any format
 //! - [`control`]: control records: transaction markers, leader changes, voters and snapshot headers
 //!
 //! These functions do no I/O and validate every length in their input.

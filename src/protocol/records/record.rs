@@ -9,8 +9,26 @@ use std::io::{self, Read};
 
 use super::batch::{BadBatch, Batch};
 use super::compress::{self, Codec, Decompressor};
-use super::legacy::BadMessages;
 use crate::base::varint;
+
+/// The reason why the messages of a batch in format 0 or 1 are invalid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum BadMessages {
+    #[error("a wrapper message has no value")]
+    NoValue,
+    #[error("a wrapper message contains no messages")]
+    Empty,
+    #[error("a wrapper message uses {0:?}, which its format does not support")]
+    Codec(Codec),
+    #[error("a message inside a wrapper message is compressed")]
+    Nested,
+    #[error("a message has offset {offset}, expected {from} to {to}")]
+    Offset { offset: i64, from: i64, to: i64 },
+    #[error("a message has the invalid timestamp {0}")]
+    Timestamp(i64),
+    #[error("a message, key or value has an invalid size")]
+    Size,
+}
 
 /// The reason why the records of a batch are invalid.
 #[derive(Debug, thiserror::Error)]
