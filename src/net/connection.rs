@@ -18,8 +18,8 @@ use futures_util::future::BoxFuture;
 use tracing::{debug, warn};
 
 use super::budget::{RequestBudget, ReservedBytes};
-use super::connections::ConnectionGuard;
 use super::handshake::{self, HandshakeError};
+use super::registry::ConnectionGuard;
 use super::transport::Transport;
 use super::{CloseConnection, EncodedReply, Service, buffers};
 use crate::os::clock;

@@ -2,8 +2,8 @@ use futures_util::future::BoxFuture;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
-use crate::net::connections::{AcceptingListener, Connections};
 use crate::net::limits::ConnectionLimits;
+use crate::net::registry::{AcceptingListener, Connections};
 use crate::os::net::connected_sockets;
 use crate::security::principal::Principal;
 use crate::security::quota::ReadPause;

@@ -2,23 +2,26 @@
 //!
 //! - `listener`: accepts connections.
 //! - `limits`: the most connections, and the highest rate of new ones.
-//! - `connections`: all open connections of a node; closes idle ones.
+//! - `registry`: all open connections of a node; closes idle ones.
 //! - `connection`: the task that serves one connection.
 //! - `budget`: the memory and the number of requests that all connections share.
 //! - `buffers`: one read buffer for each thread.
 //! - `transport`: sends and receives with or without TLS.
-//! - `writer`: sends responses, also from files. - `send`: the part of it that never waits.
+//! - `writer`: sends responses, also from files.
+//! - `send`: the part of it that never waits.
 //! - `handshake`: the TLS handshake of a new connection, and why it fails.
-//! - `tls`: encrypts and decrypts the records of a connection. - `tls_writer`: `writer` with TLS.
-//! - `tls_records`: the records of TLS 1.3, encrypted in place. - `tls_buffer`: their memory.
+//! - `tls`: encrypts and decrypts the records of a connection.
+//! - `tls_writer`: `writer` with TLS.
+//! - `tls_records`: the records of TLS 1.3, encrypted in place.
+//! - `tls_buffer`: their memory.
 
 pub(crate) mod budget;
 mod buffers;
 pub(crate) mod connection;
-pub(crate) mod connections;
 mod handshake;
 mod limits;
 pub(crate) mod listener;
+pub(crate) mod registry;
 mod send;
 mod tls;
 mod tls_buffer;

@@ -4,10 +4,12 @@
 use std::cell::RefCell;
 use std::io::{self, IoSlice};
 
-use super::writer::IMMEDIATE_CHUNKS_MAX;
 use crate::os::net::TcpStream;
 use crate::os::{page_cache, socket};
 use crate::protocol::chunk::{Chunk, FileSlice};
+
+/// The most chunks of a response that is sent without waiting.
+pub(super) const IMMEDIATE_CHUNKS_MAX: usize = 8;
 
 /// File slices up to this size are copied and sent together with the bytes around them. sendfile(2)
 /// would need separate system calls and split the response into more packets.

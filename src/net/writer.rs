@@ -5,7 +5,7 @@ use std::io::{self, IoSlice};
 
 use bytes::{Buf, Bytes};
 
-use super::send;
+use super::send::{self, IMMEDIATE_CHUNKS_MAX};
 use crate::os::net::TcpStream;
 use crate::os::{page_cache, socket, tasks};
 use crate::protocol::chunk::{Chunk, Chunks, FileSlice};
@@ -19,9 +19,6 @@ pub(super) const DISK_READ_BYTES_MAX: usize = 128 << 10;
 
 /// The most chunks in one vectored write.
 const VECTORED_CHUNKS_MAX: usize = 64;
-
-/// The most chunks of a response that is sent without waiting.
-pub(super) const IMMEDIATE_CHUNKS_MAX: usize = 8;
 
 /// Sends a few chunks without waiting for the socket or the disk; returns whether all were sent.
 /// The rest stays in `chunks`, for [`write_all`]. So do long file slices, since [`write_all`] lets
