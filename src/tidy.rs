@@ -130,8 +130,6 @@ const WITH_CIRCLES: &[&str] = &[
 
     "os",
 
-    "security",
-
     "sim",
 
     "tools",

@@ -74,8 +74,8 @@ use crate::quorum::{self, PublishedImage, Quorum};
 use crate::security::acl::{Operation, Resource};
 use crate::security::authorizer::Authorizer;
 use crate::security::principal::Principal;
-use crate::security::quota::{Quotas, ReadPause};
-use crate::security::session::{ListenerKind, Session};
+use crate::security::quota::Quotas;
+use crate::security::session::{ListenerKind, ReadPause, Session};
 
 /// The APIs whose handlers ask for no permission in Kafka either, with the reason.
 const ASK_NOTHING: &[(&str, &str)] = &[

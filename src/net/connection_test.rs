@@ -6,8 +6,7 @@ use crate::net::limits::ConnectionLimits;
 use crate::net::registry::{AcceptingListener, Connections};
 use crate::os::net::connected_sockets;
 use crate::security::principal::Principal;
-use crate::security::quota::ReadPause;
-use crate::security::session::ListenerKind;
+use crate::security::session::{ListenerKind, ReadPause};
 
 /// A test service that returns each frame as its response: "later" after 50 ms, "never" not at all.
 /// The frame "close" closes the connection. The handler of "wait" waits 50 ms before it replies.

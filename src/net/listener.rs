@@ -17,8 +17,7 @@ use crate::os::clock;
 use crate::os::net::{TcpListener, TcpStream};
 use crate::os::tasks::{Tasks, WorkerPool};
 use crate::security::principal::Principal;
-use crate::security::quota::ReadPause;
-use crate::security::session::{ListenerKind, Session};
+use crate::security::session::{ListenerKind, ReadPause, Session};
 use crate::security::tls::ListenerTls;
 
 /// The pause after a failed accept(2), for example when the process has no free file descriptors.

@@ -1,4 +1,13 @@
 //! The identity of clients, what they may do, and how long they are throttled.
+//!
+//! - `principal`: the identity of a client.
+//! - `session`: what a node knows about the client of a connection.
+//! - `acl`: the operations and resources of ACLs.
+//! - `authorizer`: decides whether a client may do something.
+//! - `quota`: decides how long a client is throttled.
+//! - `scram`: the credentials of SCRAM.
+//! - `tls`: keys, certificates and the settings of TLS.
+//! - `config_providers`: the values of placeholders in options.
 
 pub(crate) mod acl;
 pub(crate) mod authorizer;

@@ -1,14 +1,14 @@
 //! The session of a connection: its listener, the addresses of both ends and the principal.
 
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::principal::Principal;
-use super::quota::ReadPause;
 
 /// Whether a listener serves the broker or the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,5 +67,31 @@ impl ElectionWaits {
 impl Clone for ElectionWaits {
     fn clone(&self) -> Self {
         Self(Mutex::new(*self.0.lock()))
+    }
+}
+
+/// The time for which a connection reads no further requests, because its client is throttled.
+#[derive(Debug, Default)]
+pub(crate) struct ReadPause(AtomicU32);
+
+impl ReadPause {
+    /// Sets the pause, unless a longer one is set. It begins once all responses are sent.
+    pub(crate) fn set_ms(&self, millis: u32) {
+        self.0.fetch_max(millis, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_set(&self) -> bool {
+        self.0.load(Ordering::Relaxed) > 0
+    }
+
+    /// Returns the pause and resets it.
+    pub(crate) fn take(&self) -> Duration {
+        Duration::from_millis(self.0.swap(0, Ordering::Relaxed).into())
+    }
+}
+
+impl Clone for ReadPause {
+    fn clone(&self) -> Self {
+        Self(AtomicU32::new(self.0.load(Ordering::Relaxed)))
     }
 }

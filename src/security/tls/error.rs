@@ -3,9 +3,9 @@
 use std::fmt;
 use std::io;
 
+use super::contents::StoreError;
 use super::identity::IncompatibleStore;
 use super::mapping::InvalidRule;
-use super::store::StoreError;
 use crate::config::ConfigError;
 
 /// Whether a store contains the keys of this side or the certificates that it trusts.

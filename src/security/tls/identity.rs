@@ -7,8 +7,8 @@ use std::net::IpAddr;
 use rustls::pki_types::CertificateDer;
 
 use super::certificate::{AlternativeName, Certificate};
+use super::contents::KeyStore;
 use super::name::format_name;
-use super::store::KeyStore;
 use crate::config::tls::TlsOptions;
 
 /// Whom a certificate of a key store is issued for.

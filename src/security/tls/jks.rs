@@ -6,7 +6,7 @@ use aws_lc_rs::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
 use super::asn1::Reader as Asn1Reader;
-use super::store::{KeyEntry, KeyStore, StoreError, TrustedCertificate};
+use super::contents::{KeyEntry, KeyStore, StoreError, TrustedCertificate};
 
 const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 const KEY_ENTRY: u32 = 1;

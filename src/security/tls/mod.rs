@@ -4,9 +4,15 @@
 //! - [`listener`]: the settings of a listener, which can change while the node runs
 //! - [`outgoing`]: the settings for connections to other nodes
 //! - [`settings`]: turns options into the configuration of rustls
-//! - [`store`]: the contents of key stores and trust stores; [`pem`], [`pkcs12`] and [`jks`] are
-//!   their formats, [`pbe`] is their encryption, and [`asn1`] the encoding inside
-//! - [`certificate`]: the fields of certificates, and [`name`]: the text of the names in them
+//! - [`store`]: reads key stores and trust stores in any format
+//! - [`contents`]: their keys and certificates
+//! - [`pem`]: the PEM format
+//! - [`pkcs12`]: the PKCS#12 format
+//! - [`jks`]: the JKS format
+//! - [`pbe`]: the encryption of stores and keys with passwords
+//! - [`asn1`]: the encoding of keys, certificates and PKCS#12 files
+//! - [`certificate`]: the fields of certificates
+//! - [`name`]: the text of the names in them
 //! - [`mapping`]: the rules that turn such a name into a principal
 //! - [`identity`]: which certificates may replace others while the node runs
 //! - [`verify`]: decides whether the certificate of a client or server is trusted
@@ -15,6 +21,7 @@
 
 mod asn1;
 mod certificate;
+mod contents;
 pub(crate) mod error;
 mod identity;
 mod jks;
@@ -26,7 +33,7 @@ mod pbe;
 mod pem;
 mod pkcs12;
 mod settings;
-pub(crate) mod store;
+mod store;
 mod usage;
 mod verify;
 

@@ -13,8 +13,8 @@ use cbc::cipher::block_padding::Pkcs7;
 use cbc::cipher::{BlockCipherDecrypt, BlockModeDecrypt, InnerIvInit, KeyInit};
 
 use super::asn1::{self, Reader};
+use super::contents::StoreError;
 use super::name::write_oid;
-use super::store::StoreError;
 
 /// The iterations that the derivation of keys for one store may still take. Files choose the number
 /// of iterations themselves; `keytool` and `openssl` write 2,048 to 10,000 for each part.

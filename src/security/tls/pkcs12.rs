@@ -10,8 +10,8 @@ use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
 use super::asn1::{self, Malformed, Reader, explicit, implicit, join_octets};
 use super::certificate::Certificate;
+use super::contents::{KeyEntry, KeyStore, StoreError, TrustedCertificate};
 use super::pbe::{self, Effort, Password, Purpose};
-use super::store::{KeyEntry, KeyStore, StoreError, TrustedCertificate};
 
 /// The number of certificates between that of a key and the root.
 const MAX_CHAIN: usize = 16;

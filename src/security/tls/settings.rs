@@ -15,9 +15,10 @@ use rustls::{
 use tracing::warn;
 
 use super::certificate::Certificate;
+use super::contents::{KeyEntry, KeyStore, StoreError};
 use super::error::{StoreRole, TlsError};
 use super::identity::{self, Identity};
-use super::store::{self, KeyEntry, KeyStore, StoreError};
+use super::store;
 use super::verify::{ClientVerifier, ServerVerifier, Trust};
 use crate::config::tls::{ClientAuth, Store, StoreSource, TlsOptions};
 use crate::os::clock;

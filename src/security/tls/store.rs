@@ -1,88 +1,10 @@
-//! The contents of key stores and trust stores, whatever their format.
+//! Reads key stores and trust stores in any format.
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
-use super::asn1::Malformed;
+use super::contents::{KeyEntry, KeyStore, StoreError, TrustedCertificate};
 use super::pbe::{self, Effort};
 use super::{jks, pem, pkcs12};
-
-/// The private keys and certificates of one store.
-#[derive(Debug, Default)]
-pub(super) struct KeyStore {
-    pub(super) keys: Vec<KeyEntry>,
-    pub(super) trusted: Vec<TrustedCertificate>,
-}
-
-/// A private key with the certificates that prove it, those of the signers last.
-#[derive(Debug)]
-pub(super) struct KeyEntry {
-    pub(super) alias: String,
-    pub(super) key: PrivateKeyDer<'static>,
-    pub(super) chain: Vec<CertificateDer<'static>>,
-}
-
-/// A certificate that is trusted to sign others.
-#[derive(Debug)]
-pub(super) struct TrustedCertificate {
-    pub(super) alias: String,
-    pub(super) certificate: CertificateDer<'static>,
-}
-
-impl KeyStore {
-    /// The certificates that Java trusts if this is a trust store: the trusted ones, and those that
-    /// belong to a private key.
-    pub(super) fn anchors(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
-        let trusted = self.trusted.iter().map(|entry| &entry.certificate);
-        let own = self.keys.iter().filter_map(|entry| entry.chain.first());
-        trusted.chain(own)
-    }
-}
-
-/// Why the content of a store cannot be used. The texts say what to change.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum StoreError {
-    #[error("the type is not supported: use PKCS12, JKS or PEM")]
-    UnknownType,
-    #[error("it is neither a PKCS12 nor a JKS file")]
-    UnknownFormat,
-    #[error("it is a PEM file: set the type to PEM")]
-    IsPem,
-    #[error("it contains no PEM data: set the type to the one of the file, PKCS12 or JKS")]
-    NoPem,
-    #[error("it is damaged or incomplete")]
-    Damaged,
-    #[error(transparent)]
-    Block(#[from] InvalidBlock),
-    #[error("keystore password was incorrect")]
-    WrongPassword,
-    #[error("the password does not decrypt the private key: set ssl.key.password")]
-    WrongKeyPassword,
-    #[error("its content is encrypted: set the password")]
-    PasswordMissing,
-    #[error("the private key is encrypted: set ssl.key.password")]
-    KeyPasswordMissing,
-    #[error(
-        "it uses the encryption {0}, which is not supported: `openssl pkcs8 -topk8` and `keytool \
-             -importkeystore` write a supported one"
-    )]
-    UnsupportedEncryption(String),
-    #[error("its passwords take too many iterations to check")]
-    TooExpensive,
-    #[error("it contains no private key")]
-    NoKey,
-    #[error("it contains {0} private keys in place of one")]
-    SeveralKeys(usize),
-    #[error("it contains no certificate")]
-    NoCertificate,
-}
-
-pub(crate) use super::pem::InvalidBlock;
-
-impl From<Malformed> for StoreError {
-    fn from(_: Malformed) -> Self {
-        Self::Damaged
-    }
-}
 
 /// Reads a PKCS#12 or JKS file. Java also recognizes either format, whatever type is set.
 ///
