@@ -128,8 +128,6 @@ const LAYERS: &[(&str, &[&str])] = &[
 const WITH_CIRCLES: &[&str] = &[
     "cli",
 
-    "os",
-
     "sim",
 
     "tools",

@@ -12,7 +12,7 @@ use super::sim;
 )]
 pub(crate) fn wall_ms() -> i64 {
     #[cfg(test)]
-    if let Some(now_ms) = sim::host::wall_ms() {
+    if let Some(now_ms) = sim::hooks::wall_ms() {
         return now_ms;
     }
     let since = SystemTime::now()

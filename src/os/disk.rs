@@ -103,7 +103,7 @@ impl Disk {
         let is_new = mode != OpenMode::Read && !path.exists();
         #[cfg(test)]
         if is_new {
-            sim::host::before_disk_change()?;
+            sim::hooks::before_disk_change()?;
         }
         let file = options.open(path)?;
         #[cfg(test)]
@@ -116,7 +116,7 @@ impl Disk {
     /// Reads a whole file into memory.
     pub(crate) fn read(self, path: &Path) -> io::Result<Vec<u8>> {
         #[cfg(test)]
-        sim::host::count_read(|| fs::metadata(path).map_or(0, |meta| meta.len()));
+        sim::hooks::count_read(|| fs::metadata(path).map_or(0, |meta| meta.len()));
         fs::read(path)
     }
 
@@ -145,7 +145,7 @@ impl Disk {
             return Ok(());
         }
         #[cfg(test)]
-        sim::host::before_disk_write()?;
+        sim::hooks::before_disk_write()?;
         fs::create_dir_all(path)?;
         #[cfg(test)]
         sim_disk::record_create_dir(path);
@@ -158,7 +158,7 @@ impl Disk {
     /// Creates a directory. Its name is durable after [`Disk::sync_dir`] of the parent directory.
     pub(crate) fn create_dir(self, path: &Path) -> io::Result<()> {
         #[cfg(test)]
-        sim::host::before_disk_write()?;
+        sim::hooks::before_disk_write()?;
         fs::create_dir(path)?;
         #[cfg(test)]
         sim_disk::record_create_dir(path);
@@ -184,7 +184,7 @@ impl Disk {
     /// Renames a file, replacing an existing one; the name is durable after [`Disk::sync_dir`].
     pub(crate) fn rename(self, from: &Path, to: &Path) -> io::Result<()> {
         #[cfg(test)]
-        sim::host::before_disk_change()?;
+        sim::hooks::before_disk_change()?;
         fs::rename(from, to)?;
         #[cfg(test)]
         sim_disk::record_rename(from, to);
@@ -193,7 +193,7 @@ impl Disk {
 
     pub(crate) fn remove_file(self, path: &Path) -> io::Result<()> {
         #[cfg(test)]
-        sim::host::before_disk_change()?;
+        sim::hooks::before_disk_change()?;
         fs::remove_file(path)?;
         #[cfg(test)]
         sim_disk::record_remove(path);
@@ -203,7 +203,7 @@ impl Disk {
     /// Removes a directory and everything in it.
     pub(crate) fn remove_dir_all(self, path: &Path) -> io::Result<()> {
         #[cfg(test)]
-        sim::host::before_disk_change()?;
+        sim::hooks::before_disk_change()?;
         fs::remove_dir_all(path)?;
         #[cfg(test)]
         sim_disk::record_remove(path);
@@ -247,7 +247,7 @@ impl Disk {
     /// Makes the names of the files in a directory durable.
     pub(crate) fn sync_dir(self, path: &Path) -> io::Result<()> {
         #[cfg(test)]
-        sim::host::before_disk_change()?;
+        sim::hooks::before_disk_change()?;
         #[cfg(test)]
         if sim_disk::record_dir_sync(path)? {
             return Ok(());
@@ -315,7 +315,7 @@ impl Disk {
         let hash = |text: String| LockId(XxHash3_64::oneshot(text.as_bytes()).cast_signed());
         // The numbers of inodes differ between two runs of a simulation.
         #[cfg(test)]
-        if let Some(boot) = sim::host::boot_id() {
+        if let Some(boot) = sim::hooks::boot_id() {
             let dir = path.parent()?.file_name()?;
             return Some(hash(format!("{boot} {}", dir.display())));
         }
@@ -343,7 +343,7 @@ impl File {
             return self.read_exact_at(buffer, position).map(|()| buffer.len());
         }
         #[cfg(test)]
-        sim::host::count_read(|| buffer.len() as u64);
+        sim::hooks::count_read(|| buffer.len() as u64);
         let mut done = 0;
         while done < buffer.len() {
             match self.0.read_at(&mut buffer[done..], position + done as u64) {
@@ -359,7 +359,7 @@ impl File {
     /// Fills `buffer` from `position`; fails if the file ends before the buffer is full.
     pub(crate) fn read_exact_at(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
         #[cfg(test)]
-        sim::host::count_read(|| buffer.len() as u64);
+        sim::hooks::count_read(|| buffer.len() as u64);
         if let Some(left) = NONBLOCKING_BYTES_LEFT.get() {
             let left = left.checked_sub(buffer.len());
             let left = left.filter(|_| page_cache::read_if_cached(self, position, buffer));
@@ -373,7 +373,7 @@ impl File {
     pub(crate) fn write_all_at(&self, content: &[u8], position: u64) -> io::Result<()> {
         #[cfg(test)]
         {
-            sim::host::before_disk_write()?;
+            sim::hooks::before_disk_write()?;
             let done = sim_disk::record_write(&self.0, position, content)?;
             if done < content.len() {
                 self.0.write_all_at(&content[..done], position)?;
@@ -388,7 +388,7 @@ impl File {
         const FEW: usize = 4;
         #[cfg(test)]
         {
-            sim::host::before_disk_write()?;
+            sim::hooks::before_disk_write()?;
             let whole = slices.concat();
             let done = sim_disk::record_write(&self.0, position, &whole)?;
             if done < whole.len() {
@@ -427,7 +427,7 @@ impl File {
     /// Truncates or extends the file to `len` bytes.
     pub(crate) fn set_len(&self, len: u64) -> io::Result<()> {
         #[cfg(test)]
-        sim::host::before_disk_change()?;
+        sim::hooks::before_disk_change()?;
         #[cfg(test)]
         sim_disk::record_set_len(&self.0, len);
         self.0.set_len(len)
@@ -442,7 +442,7 @@ impl File {
     pub(crate) fn modified_ms(&self) -> io::Result<i64> {
         // File times are not simulated.
         #[cfg(test)]
-        if let Some(now_ms) = sim::host::wall_ms() {
+        if let Some(now_ms) = sim::hooks::wall_ms() {
             return Ok(now_ms);
         }
         let since = self.0.metadata()?.modified()?.duration_since(UNIX_EPOCH);
@@ -459,7 +459,7 @@ impl File {
     /// Makes the data and the length of the file durable. After a failed sync the data may be lost.
     pub(crate) fn sync_data(&self) -> io::Result<()> {
         #[cfg(test)]
-        sim::host::before_disk_change()?;
+        sim::hooks::before_disk_change()?;
         #[cfg(test)]
         if sim_disk::record_sync(&self.0)? {
             return Ok(());

@@ -101,9 +101,7 @@ impl BoundSocket {
                 tokio::net::TcpListener::from_std(socket.into()).map(TcpListener::Real)
             }
             #[cfg(test)]
-            Self::Simulated(address) => {
-                Ok(TcpListener::Simulated(sim::net::Listener::bind(address)))
-            }
+            Self::Simulated(address) => Ok(TcpListener::Simulated(sim::hooks::listen(address))),
         }
     }
 }
@@ -158,7 +156,7 @@ pub(crate) fn bind(address: SocketAddr, options: SocketOptions) -> io::Result<Bo
 pub(crate) async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
     #[cfg(test)]
     if sim::is_active() {
-        let stream = sim::net::Stream::connect(sim::net::resolve(host, port)?).await?;
+        let stream = sim::hooks::connect(sim::net::resolve(host, port)?).await?;
         return Ok(TcpStream::Simulated(stream));
     }
     let stream = tokio::net::TcpStream::connect((host, port)).await?;

@@ -11,8 +11,8 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
+use nix::sys::stat::fstat;
 
-use super::disk::File;
 #[cfg(test)]
 use super::sim;
 
@@ -45,13 +45,13 @@ struct Cachestat {
 }
 
 /// Whether every page of the range is in the page cache.
-pub(crate) fn is_cached(file: &File, position: u64, len: usize) -> bool {
+pub(crate) fn is_cached(file: &impl AsFd, position: u64, len: usize) -> bool {
     if len == 0 {
         return true;
     }
     #[cfg(test)]
     if sim::is_active() {
-        return sim::host::is_cached();
+        return sim::hooks::is_cached();
     }
     if HAS_CACHESTAT.load(Ordering::Relaxed) {
         match count_cached_pages(file, position, len as u64) {
@@ -70,13 +70,13 @@ pub(crate) fn is_cached(file: &File, position: u64, len: usize) -> bool {
 /// Otherwise the data before `end` may be cached only because the kernel reads ahead. Such pages
 /// count as cached before they are read, so a send would wait for the disk. A send that reaches the
 /// marked page among them also starts the next read, and first waits for free memory.
-pub(crate) fn is_cached_beyond_read_ahead(file: &File, end: u64) -> bool {
+pub(crate) fn is_cached_beyond_read_ahead(file: &impl AsFd, end: u64) -> bool {
     let far = end.saturating_add(READ_AHEAD_BYTES);
-    is_cached(file, far, 1) || file.len().is_ok_and(|len| len <= far)
+    is_cached(file, far, 1) || fstat(file).is_ok_and(|stat| stat.st_size.cast_unsigned() <= far)
 }
 
 /// Removes the pages of a file from the page cache, except those that are dirty or being sent.
-pub(super) fn evict(file: &File) {
+pub(super) fn evict(file: &impl AsFd) {
     // The call fails only for what is not a regular file.
     let _ = posix_fadvise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
 }
@@ -99,7 +99,7 @@ fn page_size() -> u64 {
     })
 }
 
-fn count_cached_pages(file: &File, position: u64, len: u64) -> Option<u64> {
+fn count_cached_pages(file: &impl AsFd, position: u64, len: u64) -> Option<u64> {
     let range = CachestatRange {
         offset: position,
         len,
@@ -121,13 +121,13 @@ fn count_cached_pages(file: &File, position: u64, len: u64) -> Option<u64> {
 }
 
 /// Fills `buffer` if all of the data is in the page cache. Returns whether it was.
-pub(crate) fn read_if_cached(file: &File, position: u64, buffer: &mut [u8]) -> bool {
+pub(crate) fn read_if_cached(file: &impl AsFd, position: u64, buffer: &mut [u8]) -> bool {
     read_vectored_if_cached(file, position, &mut [IoSliceMut::new(buffer)])
 }
 
 /// [`read_if_cached`] for several buffers, which are filled one after the other.
 pub(crate) fn read_vectored_if_cached(
-    file: &File,
+    file: &impl AsFd,
     position: u64,
     buffers: &mut [IoSliceMut<'_>],
 ) -> bool {
@@ -135,7 +135,7 @@ pub(crate) fn read_vectored_if_cached(
     #[cfg(test)]
     if sim::is_active() {
         let read = nix::sys::uio::preadv(file, buffers, position.cast_signed());
-        return sim::host::is_cached() && read == Ok(len);
+        return sim::hooks::is_cached() && read == Ok(len);
     }
     let (Ok(offset), Ok(count)) = (position.try_into(), buffers.len().try_into()) else {
         return false;

@@ -15,10 +15,10 @@ use super::client::Client;
 use super::cluster::{AllowedCrashes, BROKER_PORT, CONTROLLER_PORT, Cluster};
 use super::node::SimNode;
 use super::{USED_PARTITIONS, World};
-use crate::os::clock;
+use crate::os::sim::host::Crash;
 use crate::os::sim::net::{self, Detour, Link};
-use crate::os::sim::{self, process::Crash};
 use crate::os::sim_disk::Failure;
+use crate::os::{clock, sim};
 
 /// The time during which new faults begin.
 const FAULTY_TIME: Duration = Duration::from_secs(10);

@@ -13,7 +13,8 @@ use tracing::info;
 use super::cluster::{BROKER, BROKER_PORT, CONTROLLER, CONTROLLER_PORT};
 use crate::config::{BrokerConfig, ConfigError};
 use crate::os::clock;
-use crate::os::sim::process::{Crash, Process};
+use crate::os::sim::host::Crash;
+use crate::os::sim::process::Process;
 use crate::os::sim::{self, host::Host};
 use crate::server::node::Node;
 

@@ -13,11 +13,10 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::process::{Crash, Process};
 use crate::os::sim_disk::{Failure, OperationLog};
 
 /// The wall clock at the start of a simulation.
-const START_WALL_MS: i64 = 1_700_000_000_000;
+pub(super) const START_WALL_MS: i64 = 1_700_000_000_000;
 
 /// A machine that runs one process at a time.
 pub(crate) struct Host {
@@ -33,7 +32,7 @@ pub(crate) struct Host {
     /// The bytes that processes have read from files.
     pub(crate) bytes_read: Cell<u64>,
     dir: PathBuf,
-    boots: Cell<u32>,
+    pub(super) boots: Cell<u32>,
     pub(super) operations: Arc<Mutex<OperationLog>>,
 }
 
@@ -139,53 +138,11 @@ fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Adds to the bytes that the current host has read, if there is one.
-pub(in crate::os) fn count_read(bytes: impl FnOnce() -> u64) {
-    if let Some(process) = Process::current() {
-        process.host.bytes_read.update(|sum| sum + bytes());
-    }
-}
-
-/// The wall clock of the current host; `None` outside of simulated processes.
-pub(in crate::os) fn wall_ms() -> Option<i64> {
-    let offset_ms = Process::current()?.host.clock_offset_ms.get();
-    Some(START_WALL_MS + i64::try_from(super::elapsed().as_millis()).unwrap() + offset_ms)
-}
-
-/// Identifies the current host until it loses power; `None` outside of simulated processes.
-pub(in crate::os) fn boot_id() -> Option<String> {
-    let host = &Process::current()?.host;
-    Some(format!("{}-{}", host.id, host.boots.get()))
-}
-
-/// Fails if the current process cannot change its disk. A process that crashes here runs on until
-/// its task yields, but has no more effect on the disk or the network.
-pub(in crate::os) fn before_disk_change() -> io::Result<()> {
-    let Some(process) = Process::current() else {
-        return Ok(());
-    };
-    let host = &process.host;
-    match host.planned_crash.take() {
-        Some((0, crash)) => process.crash(crash),
-        Some((left, crash)) => host.planned_crash.set(Some((left - 1, crash))),
-        None => {}
-    }
-    if !process.is_alive() || host.disk_failure.get() == Some(Failure::Broken) {
-        return Err(io::Error::from_raw_os_error(libc::EIO));
-    }
-    Ok(())
-}
-
-/// Like [`before_disk_change`], for a change that needs free space.
-pub(in crate::os) fn before_disk_write() -> io::Result<()> {
-    before_disk_change()?;
-    match Process::current().and_then(|process| process.host.disk_failure.get()) {
-        Some(_) => Err(io::Error::from_raw_os_error(libc::ENOSPC)),
-        None => Ok(()),
-    }
-}
-
-/// Whether the data of the next read is in the page cache.
-pub(in crate::os) fn is_cached() -> bool {
-    !super::one_in(16)
+/// A sudden end of a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Crash {
+    /// The kernel closes the sockets and keeps all written data.
+    Kill,
+    /// The host is silent, and may lose data that was not synced.
+    PowerLoss,
 }

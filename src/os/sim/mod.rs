@@ -6,9 +6,11 @@
 //! - `host`: the wall clock, the disk and the power of a machine
 //! - `process`: tasks that are frozen and killed together
 //! - `net`: TCP connections in memory
+//! - `hooks`: what the other modules of `os` call to act on the current host
 //! - `entropy`: the seeds of hash maps and of tokio
 
 mod entropy;
+pub(super) mod hooks;
 pub(crate) mod host;
 pub(crate) mod net;
 pub(crate) mod process;

@@ -15,7 +15,6 @@ use bytes::{Buf, BufMut, BytesMut};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Mutex, oneshot};
 
-use super::process;
 use crate::os::clock;
 use crate::os::disk::File;
 
@@ -162,9 +161,10 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
-    pub(in crate::os) fn bind(address: SocketAddr) -> Self {
+    /// The listener of a process that has ended gets no connections.
+    pub(super) fn bind(address: SocketAddr, is_alive: bool) -> Self {
         let (sender, backlog) = unbounded_channel();
-        if process::current().is_alive() {
+        if is_alive {
             NETWORK.with_borrow_mut(|network| network.listeners.insert(address, sender));
         }
         let backlog = Mutex::new(backlog);
@@ -182,14 +182,11 @@ impl Listener {
 pub(crate) struct Stream(Route);
 
 impl Stream {
-    pub(in crate::os) async fn connect(mut to: SocketAddr) -> io::Result<Self> {
-        if !process::current().is_alive() {
-            return Err(io::ErrorKind::NotConnected.into());
-        }
+    pub(super) async fn connect(host: IpAddr, mut to: SocketAddr) -> io::Result<Self> {
         let stream = NETWORK.with_borrow_mut(|network| {
             network.connections += 1;
             let port = 32_768 + u16::try_from(network.connections % 32_768).unwrap();
-            let from = SocketAddr::new(process::current().host.ip(), port);
+            let from = SocketAddr::new(host, port);
             match network.detours.get(&(from.ip(), to)) {
                 Some(Detour::To(other)) => to.set_ip(*other),
                 Some(Detour::Proxy) => drop(network.proxied.insert(network.connections)),

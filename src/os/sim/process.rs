@@ -13,7 +13,7 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use tokio::task::{AbortHandle, JoinHandle};
 
-use super::host::Host;
+use super::host::{Crash, Host};
 use super::net;
 use crate::os::{clock, sim_disk};
 
@@ -34,15 +34,6 @@ pub(crate) struct Process {
     frozen_tasks: RefCell<Option<Vec<Waker>>>,
     tasks: RefCell<BTreeMap<u64, AbortHandle>>,
     next_task_id: Cell<u64>,
-}
-
-/// A sudden end of a process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Crash {
-    /// The kernel closes the sockets and keeps all written data.
-    Kill,
-    /// The host is silent, and may lose data that was not synced.
-    PowerLoss,
 }
 
 impl Process {

@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
-use super::host::Host;
+use super::host::{Crash, Host};
 use super::net::{Detour, Link, end_connections_to, set_detour, set_link, stall_connections};
-use super::process::{Crash, Process};
+use super::process::Process;
 use crate::os::disk::{Disk, OpenMode, TempDir};
 use crate::os::net::{self, SocketOptions, TcpStream};
 

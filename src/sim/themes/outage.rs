@@ -5,7 +5,8 @@ use futures_util::future::join_all;
 use tracing::info;
 
 use super::{sleep_ms, start_all, stir_clients};
-use crate::os::sim::{self, process::Crash};
+use crate::os::sim;
+use crate::os::sim::host::Crash;
 use crate::sim::client::Client;
 use crate::sim::stored::replica_dir;
 use crate::sim::{World, writer};
