@@ -126,8 +126,6 @@ const LAYERS: &[(&str, &[&str])] = &[
 /// Directories that still have circles, in themselves or in their folders.
 #[rustfmt::skip]
 const WITH_CIRCLES: &[&str] = &[
-    "cli",
-
     "sim",
 
     "tools",

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use kafka_protocol::messages::{BrokerId, DescribeLogDirsRequest, MetadataRequest};
 
-use super::{StartArgs, parse_override, settings};
+use super::settings::{self, StartArgs, parse_override};
 use crate::client::{ClientError, Connection};
 use crate::config::listeners::SecurityProtocol;
 use crate::config::{BrokerConfig, Endpoint};

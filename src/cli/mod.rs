@@ -1,4 +1,12 @@
 //! The command line: commands and their options.
+//!
+//! - `settings`: the options of a node at its start
+//! - `logging`: the format and the levels of the log
+//! - `signals`: the signals that stop a node
+//! - `setup`: writes the configuration of a container
+//! - `health`: checks whether the node on this machine is in service
+//! - `storage`: formats and describes log directories
+//! - `quorum`: compares copies of the metadata, and rebuilds a quorum
 
 mod health;
 mod logger_aliases;
@@ -12,13 +20,13 @@ mod storage;
 use std::ffi::OsString;
 use std::io::Write;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use tracing::{Level, enabled, error};
 
+use self::settings::StartArgs;
 use self::signals::StopSignals;
 use crate::config::BrokerConfig;
 use crate::config::markdown::options_as_markdown;
@@ -55,26 +63,6 @@ enum Command {
     /// One of Kafka's tools, by the name of its script without `kafka-`.
     #[command(external_subcommand)]
     Tool(Vec<String>),
-}
-
-/// Options are read from the file, then from KAFKA_* variables (KAFKA_LOG_DIRS sets log.dirs), then
-/// from --override; later values replace earlier ones. `barnabas options` describes all options.
-#[derive(Debug, Default, Args)]
-struct StartArgs {
-    /// A properties file in the format of Kafka's server.properties.
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
-    /// Set an option; can be repeated.
-    #[arg(long = "override", value_name = "KEY=VALUE", value_parser = parse_override)]
-    overrides: Vec<(String, String)>,
-    /// Serve metrics for Prometheus at http://ADDRESS/metrics, for example 127.0.0.1:9404.
-    #[arg(long, value_name = "ADDRESS")]
-    metrics: Option<SocketAddr>,
-}
-
-fn parse_override(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or("write it as key=value")?;
-    Ok((key.trim().to_owned(), value.trim().to_owned()))
 }
 
 /// Parses the command line, runs the command and returns the exit code.

@@ -2,18 +2,39 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::net::SocketAddr;
 use std::os::unix::ffi::OsStringExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use clap::Args;
 use tracing::{info, warn};
 
-use super::StartArgs;
 use crate::config::origin::{self, DirectoryState, Origin, Setting};
 use crate::config::properties::{self, DEFAULT_DATA_DIR};
 use crate::config::value::parse_list;
 use crate::config::{BrokerConfig, ConfigError, OptionValues, broker, encoding, foreign};
 use crate::os::disk::Disk;
 use crate::security::config_providers::Providers;
+
+/// Options are read from the file, then from KAFKA_* variables (KAFKA_LOG_DIRS sets log.dirs), then
+/// from --override; later values replace earlier ones. `barnabas options` describes all options.
+#[derive(Debug, Default, Args)]
+pub(super) struct StartArgs {
+    /// A properties file in the format of Kafka's server.properties.
+    #[arg(long, value_name = "FILE")]
+    pub(super) config: Option<PathBuf>,
+    /// Set an option; can be repeated.
+    #[arg(long = "override", value_name = "KEY=VALUE", value_parser = parse_override)]
+    pub(super) overrides: Vec<(String, String)>,
+    /// Serve metrics for Prometheus at http://ADDRESS/metrics, for example 127.0.0.1:9404.
+    #[arg(long, value_name = "ADDRESS")]
+    pub(super) metrics: Option<SocketAddr>,
+}
+
+pub(super) fn parse_override(text: &str) -> Result<(String, String), String> {
+    let (key, value) = text.split_once('=').ok_or("write it as key=value")?;
+    Ok((key.trim().to_owned(), value.trim().to_owned()))
+}
 
 /// The file that every formatted data directory contains.
 const META_PROPERTIES: &str = "meta.properties";

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 
-use super::{StartArgs, parse_override, settings};
+use super::settings::{self, StartArgs, parse_override};
 use crate::base::NodeId;
 use crate::config::BrokerConfig;
 use crate::log::dirs::log_dir::{LockedDir, NodeIdentity};

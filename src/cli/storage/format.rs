@@ -4,7 +4,9 @@
 use std::path::Path;
 
 use super::arguments::Call;
-use super::{RELEASE_VERSION, directories, print_line, scram};
+use super::commands::RELEASE_VERSION;
+use super::output::print_line;
+use super::scram;
 use crate::base::{DirectoryId, Uuid};
 use crate::config::BrokerConfig;
 use crate::config::origin::unexpanded_part;
@@ -346,6 +348,15 @@ fn unformatted_directories(
         )),
         Some(_) | None => Ok(empty),
     }
+}
+
+/// The log directories and the metadata directory, sorted.
+pub(super) fn directories(config: &BrokerConfig) -> Vec<String> {
+    let mut directories = config.data_dirs();
+    directories.extend(config.metadata_dir());
+    directories.sort_unstable();
+    directories.dedup();
+    directories
 }
 
 #[cfg(test)]

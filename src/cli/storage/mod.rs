@@ -1,17 +1,25 @@
 //! `barnabas storage`: formats and describes log directories, as `kafka-storage.sh`. A node formats
 //! its directories itself; formatting them before chooses the cluster id, features and voters.
 //!
-//! - `arguments`: parses the command line; `scram`: parses the credentials of users in it
+//! - `commands`: the commands with their arguments
+//! - `arguments`: parses the command line
+//! - `scram`: parses the credentials of users in it
 //! - `format`: writes the files of a formatted directory
+//! - `output`: prints lines
 
 mod arguments;
+mod commands;
 mod format;
+mod output;
 mod scram;
 
-use std::io::Write as _;
 use std::path::Path;
 use std::process::ExitCode;
 
+use self::arguments::{Call, Stop};
+use self::commands::{COMMANDS, CONFIG, RELEASE_VERSION, VOTER_ARGUMENTS};
+use self::format::directories;
+use self::output::{fail, print_line, print_list};
 use super::settings;
 use crate::config::BrokerConfig;
 use crate::log::layout::MetaProperties;
@@ -19,96 +27,6 @@ use crate::metadata::releases::FEATURES;
 use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
 use crate::os::disk::Disk;
 use crate::os::random;
-use arguments::{Argument, Call, Command, Stop};
-
-const CONFIG: Argument = Argument::with_value(
-    "--config",
-    "-c",
-    "CONFIG",
-    "The properties file of the node.",
-)
-.required();
-const RELEASE_VERSION: Argument = Argument::with_value(
-    "--release-version",
-    "-r",
-    "RELEASE_VERSION",
-    "The release of Kafka whose features are meant, from 3.3 to 4.1, which is the default.",
-);
-
-const COMMANDS: &[Command] = &[
-    Command {
-        name: "info",
-        text: "Describe the log directories of a node.",
-        arguments: &[CONFIG],
-    },
-    Command {
-        name: "format",
-        text: "Format the log directories of a node.",
-        arguments: &[
-            CONFIG,
-            Argument::with_value("--cluster-id", "-t", "CLUSTER_ID", "The id of the cluster.")
-                .required(),
-            Argument::with_value(
-                "--add-scram",
-                "-S",
-                "ADD_SCRAM",
-                "The credential of a user, such as SCRAM-SHA-256=[name=alice,password=secret]. Can be repeated.",
-            ),
-            Argument::flag(
-                "--ignore-formatted",
-                "-g",
-                "Skip directories that are already formatted.",
-            ),
-            RELEASE_VERSION,
-            Argument::with_value(
-                "--feature",
-                "-f",
-                "FEATURE",
-                "The level of a feature, such as group.version=1. Can be repeated.",
-            ),
-            Argument::flag("--standalone", "-s", "Make this controller the only voter."),
-            Argument::flag(
-                "--no-initial-controllers",
-                "-N",
-                "Format a broker that joins an existing cluster.",
-            ),
-            Argument::with_value(
-                "--initial-controllers",
-                "-I",
-                "INITIAL_CONTROLLERS",
-                "The first voters: id@host:port:directory-id, separated by commas.",
-            ),
-        ],
-    },
-    Command {
-        name: "version-mapping",
-        text: "Print the levels of all features in a release.",
-        arguments: &[RELEASE_VERSION],
-    },
-    Command {
-        name: "feature-dependencies",
-        text: "Print which other features the level of a feature needs.",
-        arguments: &[Argument::with_value(
-            "--feature",
-            "-f",
-            "FEATURE",
-            "The feature and its level, such as transaction.version=2. Can be repeated.",
-        )
-        .required()],
-    },
-    Command {
-        name: "random-uuid",
-        text: "Print a new id for a cluster or directory.",
-        arguments: &[],
-    },
-];
-
-/// The arguments of which only one can be given.
-const VOTER_ARGUMENTS: [&str; 3] = [
-    "--standalone",
-    "--no-initial-controllers",
-    "--initial-controllers",
-];
 
 /// Runs a command and returns its exit code.
 pub(super) fn run(words: &[String]) -> ExitCode {
@@ -136,28 +54,9 @@ pub(super) fn run(words: &[String]) -> ExitCode {
     }
 }
 
-/// Prints a line on standard output, which may have no reader any more.
-fn print_line(line: &str) {
-    let _ = writeln!(std::io::stdout().lock(), "{line}");
-}
-
-fn fail(message: &str) -> ExitCode {
-    let _ = writeln!(std::io::stderr().lock(), "{message}");
-    ExitCode::FAILURE
-}
-
 fn load_config(call: &Call) -> Result<BrokerConfig, String> {
     let path = call.value(CONFIG.long).unwrap_or_default();
     settings::load_file(Path::new(path))
-}
-
-/// The log directories and the metadata directory, sorted.
-fn directories(config: &BrokerConfig) -> Vec<String> {
-    let mut directories = config.data_dirs();
-    directories.extend(config.metadata_dir());
-    directories.sort_unstable();
-    directories.dedup();
-    directories
 }
 
 /// Prints what the log directories contain. Fails if one is missing, not formatted or belongs to
@@ -205,17 +104,6 @@ fn info(call: &Call) -> ExitCode {
         true => ExitCode::SUCCESS,
         false => ExitCode::FAILURE,
     }
-}
-
-fn print_list(one: &str, several: &str, lines: &[String]) {
-    if lines.is_empty() {
-        return;
-    }
-    print_line(if lines.len() == 1 { one } else { several });
-    for line in lines {
-        print_line(&format!("  {line}"));
-    }
-    print_line("");
 }
 
 fn describe(properties: &MetaProperties) -> String {
