@@ -127,8 +127,6 @@ const LAYERS: &[(&str, &[&str])] = &[
 #[rustfmt::skip]
 const WITH_CIRCLES: &[&str] = &[
     "sim",
-
-    "tools",
 ];
 
 /// Modules that only tests compile, and that follow the rules nevertheless.

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use kafka_protocol::messages::ApiVersionsResponse;
 
-use super::Tool;
 use super::exception::Exception;
 use super::options::{Options, Syntax};
 use super::output::{print_error, print_line};
 use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
+use super::tool::Tool;
 use crate::client::Cluster;
 use crate::protocol::error::ErrorCode;
 

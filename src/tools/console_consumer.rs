@@ -9,11 +9,11 @@ use regex_lite::Regex;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::error;
 
-use super::Tool;
 use super::options::{OptionSpec, Options, Syntax, key_values};
 use super::output::{print_error, print_line};
 use super::record_format::RecordFormat;
 use super::session::{BOOTSTRAP_SERVER, ClientProperties, invalid_value};
+use super::tool::Tool;
 use crate::client::{
     Cluster, Consumer, ConsumerOptions, EARLIEST, GroupError, GroupMember, GroupOptions,
     IsolationLevel, LATEST, NextOffset, ReceivedRecord, Subscription,

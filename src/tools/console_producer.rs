@@ -9,11 +9,11 @@ use std::time::Duration;
 use tokio::sync::mpsc::{self, Receiver, Sender};
 use tracing::error;
 
-use super::Tool;
 use super::exception::Exception;
 use super::options::{OptionSpec, Options, Syntax, key_values};
 use super::output::print_error;
 use super::session::{BOOTSTRAP_SERVER, ClientProperties, invalid_value};
+use super::tool::Tool;
 use crate::client::{Cluster, FailedBatch, Headers, NewRecord, Producer, ProducerOptions};
 use crate::os::tasks;
 use crate::protocol::error::ErrorCode;

@@ -1,10 +1,14 @@
 //! Command-line tools with the options and the output of Kafka's own scripts, as sub-commands of the
 //! broker binary. `barnabas topics` takes the place of `kafka-topics.sh`.
 //!
-//! - `options`: parses and describes options. - `session`: connects to the cluster.
+//! - `tool`: what each tool provides, and how it is run.
+//! - `options`: parses and describes options.
+//! - `session`: connects to the cluster.
 //! - `exception`: errors with the names and messages that Kafka's tools print.
-//! - `output`: lines and tables on standard output. - `record_format`: how a record is printed.
-//! - `names`: names and filters in requests. - `offsets`: requests offsets from partition leaders.
+//! - `output`: lines and tables on standard output.
+//! - `record_format`: how a record is printed.
+//! - `names`: names and filters in requests.
+//! - `offsets`: requests offsets from partition leaders.
 //! - The other modules have one tool each.
 
 mod broker_api_versions;
@@ -20,21 +24,10 @@ mod options;
 mod output;
 mod record_format;
 mod session;
+mod tool;
 mod topics;
 
-use std::future::Future;
-use std::pin::Pin;
-use std::process::ExitCode;
-
-use self::options::{Options, Syntax};
-
-/// One of Kafka's tools.
-pub(crate) struct Tool {
-    /// The name of the sub-command, such as `topics`.
-    pub(crate) name: &'static str,
-    syntax: Syntax,
-    run: fn(Options) -> Pin<Box<dyn Future<Output = ExitCode>>>,
-}
+use self::tool::Tool;
 
 /// All tools, in the order of the help text.
 pub(crate) const TOOLS: &[Tool] = &[
@@ -58,25 +51,4 @@ pub(crate) fn list() -> String {
         "Kafka's tools, with the options and the output of its scripts:\n  {}",
         names.join(", ")
     )
-}
-
-impl Tool {
-    /// Parses the arguments of the tool, runs it and returns its exit code.
-    pub(crate) fn run(&'static self, arguments: &[String]) -> ExitCode {
-        let options = match self.syntax.parse(arguments) {
-            Ok(options) => options,
-            Err(exit_code) => return exit_code,
-        };
-        // One thread is sufficient, and a broker in the same container keeps the other processors.
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build();
-        match runtime {
-            Ok(runtime) => runtime.block_on((self.run)(options)),
-            Err(why) => {
-                output::print_error(format_args!("the async runtime cannot start: {why}"));
-                ExitCode::FAILURE
-            }
-        }
-    }
 }

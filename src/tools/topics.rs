@@ -27,12 +27,12 @@ use kafka_protocol::protocol::StrBytes;
 use tracing::error;
 use uuid::Uuid;
 
-use super::Tool;
 use super::exception::Exception;
 use super::names::{string, topic_filter, topic_name};
 use super::options::{OptionSpec, Options, Syntax};
 use super::output::{print_error, print_line};
 use super::session::{self, BOOTSTRAP_SERVER, COMMAND_CONFIG};
+use super::tool::Tool;
 use crate::client::{Cluster, Target};
 use crate::protocol::error::ErrorCode;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Failure;
+use super::failure::Failure;
 use crate::tools::options::Options;
 use crate::tools::session::ClientProperties;
 

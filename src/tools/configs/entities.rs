@@ -1,6 +1,6 @@
 //! The resources that the options of the tool name: one, or a user together with a client.
 
-use super::Failure;
+use super::failure::Failure;
 use crate::os::net;
 use crate::tools::options::Options;
 use crate::tools::session::BOOTSTRAP_SERVER;

@@ -1,25 +1,27 @@
 //! `barnabas configs`: describes and changes options of topics, brokers, loggers, groups, client
 //! metrics, users, clients and IP addresses, as `kafka-configs.sh`.
 //!
-//! - `entities`: which resource the options name. - `changes`: the values to set and to remove.
+//! - `entities`: which resource the options name.
+//! - `changes`: the values to set and to remove.
 //! - `resources`: everything with DescribeConfigs and IncrementalAlterConfigs.
 //! - `quotas`: users, clients and IP addresses.
+//! - `failure`: why the tool ends without success.
 
 mod changes;
 mod entities;
+mod failure;
 mod quotas;
 mod resources;
 
 use std::process::ExitCode;
 
-use super::Tool;
-use super::exception::Exception;
+use self::changes::Changes;
+use self::entities::Entities;
+use self::failure::Failure;
 use super::options::{OptionSpec, Options, Syntax};
 use super::output::{print_error, print_line};
 use super::session::{self, BOOTSTRAP_SERVER, COMMAND_CONFIG};
-use crate::client::ClientError;
-use changes::Changes;
-use entities::Entities;
+use super::tool::Tool;
 
 pub(crate) const TOOL: Tool = Tool {
     name: "configs",
@@ -86,47 +88,6 @@ pub(crate) const TOOL: Tool = Tool {
     },
     run: |options| Box::pin(run(options)),
 };
-
-/// Why the tool ends without success.
-enum Failure {
-    /// The options are invalid, and the reason was printed.
-    Printed(ExitCode),
-    /// The arguments are invalid.
-    Invalid(String),
-    /// Anything else.
-    Other(Exception),
-}
-
-impl Failure {
-    fn invalid(message: impl Into<String>) -> Self {
-        Self::Invalid(message.into())
-    }
-}
-
-impl From<ExitCode> for Failure {
-    fn from(exit_code: ExitCode) -> Self {
-        Self::Printed(exit_code)
-    }
-}
-
-impl From<Exception> for Failure {
-    fn from(error: Exception) -> Self {
-        Self::Other(error)
-    }
-}
-
-/// The error of a request, which Java wraps in an exception of its own.
-fn request_error(error: impl Into<Exception>) -> Failure {
-    let message = error.into().to_string();
-    let class = "java.util.concurrent.ExecutionException";
-    Failure::Other(Exception::new(class, message))
-}
-
-impl From<ClientError> for Failure {
-    fn from(error: ClientError) -> Self {
-        request_error(error)
-    }
-}
 
 async fn run(options: Options) -> ExitCode {
     match execute(&options).await {

@@ -12,7 +12,7 @@ use kafka_protocol::messages::{
 
 use super::changes::Changes;
 use super::entities::{Entities, EntityType};
-use super::{Failure, request_error};
+use super::failure::{Failure, request_error};
 use crate::client::{Cluster, Target};
 use crate::config::value::print_double;
 use crate::protocol::error::ErrorCode;

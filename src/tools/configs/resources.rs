@@ -16,7 +16,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::changes::Changes;
 use super::entities::{Entities, EntityType};
-use super::{Failure, request_error};
+use super::failure::{Failure, request_error};
 use crate::client::{Cluster, Target};
 use crate::metadata::names::validate_topic_name;
 use crate::tools::exception::Exception;

@@ -13,9 +13,10 @@ use super::super::offsets::Partition;
 use super::super::options::Options;
 use super::super::output::Width::{Fit, Fixed};
 use super::super::output::{print_line, print_table};
+use super::failure::{Failure, print_failure};
+use super::list::selected_groups;
 use super::partitions::{Selection, partitions_of};
 use super::requests::{call_coordinator, group_id};
-use super::{Failure, print_failure, selected_groups};
 use crate::client::Cluster;
 use crate::protocol::error::ErrorCode;
 

@@ -7,9 +7,10 @@ use super::super::offsets::{LATEST, Partition};
 use super::super::options::Options;
 use super::super::output::Width::{Fit, Fixed};
 use super::super::output::{print_error, print_line, print_table};
+use super::failure::{Failure, print_failure};
+use super::list::selected_groups;
 use super::requests::{Group, Member, committed_offsets, describe_group};
 use super::reset::offsets_at;
-use super::{Failure, print_failure, selected_groups};
 use crate::client::{Cluster, NextOffset};
 
 /// What stands in a cell without a value.

@@ -4,7 +4,7 @@ use super::super::exception::{EXECUTION_EXCEPTION, Exception};
 use super::super::options::Options;
 use super::super::output::Width::Fixed;
 use super::super::output::{print_line, print_table};
-use super::Failure;
+use super::failure::Failure;
 use super::requests::{GROUP_TYPES, ListedGroup, STATES, list_groups};
 use crate::client::Cluster;
 
@@ -75,6 +75,20 @@ fn parse_filter(
             valid.join(", ")
         ))
     })
+}
+
+/// The ids of the groups that `--group` and `--all-groups` select, sorted.
+pub(super) async fn selected_groups(
+    cluster: &mut Cluster,
+    options: &Options,
+) -> Result<Vec<String>, Exception> {
+    let mut ids: Vec<String> = match options.has("all-groups") {
+        true => group_ids(cluster).await?,
+        false => options.values("group").map(str::to_owned).collect(),
+    };
+    ids.sort();
+    ids.dedup();
+    Ok(ids)
 }
 
 #[cfg(test)]

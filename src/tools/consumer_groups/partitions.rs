@@ -2,7 +2,7 @@
 
 use super::super::exception::Exception;
 use super::super::offsets::Partition;
-use super::Failure;
+use super::failure::Failure;
 use crate::client::Cluster;
 
 /// The values of `--topic`.

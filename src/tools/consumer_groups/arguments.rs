@@ -1,0 +1,137 @@
+//! The options that must or must not be given together, and options with numbers.
+
+use std::process::ExitCode;
+
+use crate::tools::exception::Exception;
+use crate::tools::options::Options;
+use crate::tools::output::print_error;
+use crate::tools::session::BOOTSTRAP_SERVER;
+
+const ACTIONS: [&str; 6] = [
+    "list",
+    "describe",
+    "delete",
+    "reset-offsets",
+    "delete-offsets",
+    "validate-regex",
+];
+
+/// The options that say where offsets are reset to, in the order of Kafka's messages.
+pub(super) const SCENARIOS: [&str; 8] = [
+    "to-offset",
+    "to-current",
+    "to-datetime",
+    "from-file",
+    "by-duration",
+    "to-earliest",
+    "to-latest",
+    "shift-by",
+];
+
+pub(super) fn check(options: &Options) -> Result<(), ExitCode> {
+    let requirements: [(&str, &[&str]); 5] = [
+        ("members", &["describe"]),
+        ("offsets", &["describe"]),
+        ("verbose", &["describe"]),
+        ("state", &["describe", "list"]),
+        ("type", &["list"]),
+    ];
+    for (name, actions) in requirements {
+        if options.has(name) && !actions.iter().any(|action| options.has(action)) {
+            print_error(format_args!(
+                "Option(s) [{name}] are unavailable given other options on the command line"
+            ));
+            return Err(ExitCode::FAILURE);
+        }
+    }
+    if !options.has("validate-regex") {
+        options.require(&[BOOTSTRAP_SERVER.name])?;
+    }
+    let has_group = options.has("group") || options.has("all-groups");
+    let without_group = |action| {
+        let message =
+            format!("Option [{action}] takes one of these options: [all-groups], [group]");
+        Err(options.reject(&message))
+    };
+    if options.has("describe") {
+        if !has_group {
+            return without_group("describe");
+        }
+        let tables = ["members", "offsets", "state"];
+        if tables.iter().filter(|table| options.has(table)).count() > 1 {
+            return Err(options.reject(
+                "Option [describe] takes at most one of these options: [members], [offsets], [state]",
+            ));
+        }
+        if options.value("state").is_some() {
+            return Err(options.reject("Option [describe] does not take a value for [state]"));
+        }
+    }
+    if options.has("delete") {
+        if !has_group {
+            return without_group("delete");
+        }
+        if options.has("topic") {
+            return Err(options.reject(
+                "The consumer does not support topic-specific offset deletion from a consumer group.",
+            ));
+        }
+    }
+    if options.has("delete-offsets") && !(options.has("group") && options.has("topic")) {
+        return Err(
+            options.reject("Option [delete-offsets] takes the following options: [topic], [group]")
+        );
+    }
+    if options.has("reset-offsets") {
+        check_reset(options)?;
+        if !has_group {
+            return without_group("reset-offsets");
+        }
+        for scenario in SCENARIOS {
+            let others = SCENARIOS.iter().copied().filter(|other| *other != scenario);
+            options.forbid(scenario, &others.collect::<Vec<_>>())?;
+        }
+    }
+    options.forbid("group", &["all-groups", "list"])?;
+    options.forbid("topic", &["describe", "list"])?;
+    if ACTIONS.iter().filter(|action| options.has(action)).count() != 1 {
+        let actions = ACTIONS.map(|action| format!("--{action}")).join(", ");
+        let message = format!("Command must include exactly one action: {actions}");
+        return Err(options.reject(&message));
+    }
+    Ok(())
+}
+
+fn check_reset(options: &Options) -> Result<(), ExitCode> {
+    match (options.has("dry-run"), options.has("execute")) {
+        (true, true) => {
+            Err(options
+                .reject("Option [reset-offsets] only accepts one of [execute] and [dry-run]"))
+        }
+        (false, false) => {
+            print_error(
+                "WARN: No action will be performed as the --execute option is missing. In a future \
+                 major release, the default behavior of this command will be to prompt the user \
+                 before executing the reset rather than doing a dry run. You should add the \
+                 --dry-run option explicitly if you are scripting this command and want to keep the \
+                 current default behavior without prompting.",
+            );
+            Ok(())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The value of an option as a number. As in Kafka, a wrong one does not change the exit code.
+pub(super) fn number(options: &Options, name: &str) -> Result<Option<i64>, Exception> {
+    let value = options.value(name);
+    let parsed = value.map(|text| {
+        text.parse().map_err(|_| {
+            Exception::new(
+                "joptsimple.OptionArgumentConversionException",
+                format!("Cannot parse argument '{text}' of option {name}"),
+            )
+        })
+    });
+    parsed.transpose()
+}
