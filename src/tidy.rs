@@ -125,9 +125,7 @@ const LAYERS: &[(&str, &[&str])] = &[
 
 /// Directories that still have circles, in themselves or in their folders.
 #[rustfmt::skip]
-const WITH_CIRCLES: &[&str] = &[
-    "sim",
-];
+const WITH_CIRCLES: &[&str] = &[];
 
 /// Modules that only tests compile, and that follow the rules nevertheless.
 const SIMULATION: &[&str] = &["sim", "os/sim", "os/sim_disk.rs"];

@@ -22,16 +22,17 @@ use kafka_protocol::messages::{
 use tracing::info;
 
 use super::client::{Client, SERVER_TIMEOUT_MS, succeeded, text};
-use super::cluster::{CONTROLLER_PORT, REPLICATION_FACTOR};
+use super::cluster::REPLICATION_FACTOR;
 use super::consumer::{CoordinatorKind, find_coordinator_of};
-use super::{PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC, USED_PARTITIONS, producer};
+use super::node::CONTROLLER_PORT;
+use super::producer;
+use super::topics::{METADATA_TOPIC, PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC, USED_PARTITIONS};
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::metadata::image::features::KRAFT_VERSION;
 use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic};
 use crate::os::sim;
 use crate::protocol::error::ErrorCode;
 
-pub(super) const METADATA_TOPIC: &str = "__cluster_metadata";
 /// How the names of the topics begin that are created during faults. They get no records.
 pub(super) const NEW_TOPIC_PREFIX: &str = "topic-";
 

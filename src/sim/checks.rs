@@ -7,11 +7,13 @@ use kafka_protocol::messages::BrokerId;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 use tracing::debug;
 
-use super::admin::{self, METADATA_TOPIC, NEW_TOPIC_PREFIX};
+use super::admin::{self, NEW_TOPIC_PREFIX};
 use super::client::Client;
 use super::cluster::{Cluster, REPLICATION_FACTOR};
 use super::stored::{StoredLog, segments, stored_log};
-use super::{PARTITIONS, TOPIC, USED_PARTITIONS, World, committed_reader, consumer, writer};
+use super::topics::{METADATA_TOPIC, PARTITIONS, TOPIC, USED_PARTITIONS};
+use super::world::World;
+use super::{committed_reader, consumer, write_history, writer};
 use crate::metadata::names::is_internal_topic;
 use crate::protocol::records::batch::Batch;
 use crate::protocol::records::control::ControlRecord;
@@ -38,9 +40,9 @@ pub(super) async fn check_metadata(mut client: Client) {
 pub(super) async fn check_writes(mut client: Client) {
     let world = client.world.clone();
     let assignments = client.retry(settled_assignments).await;
-    for partition in 0..writer::PARTITIONS {
+    for partition in 0..write_history::PARTITIONS {
         let end = writer::check_records(&world, partition).await;
-        let name = format!("{}-{partition}", writer::TOPIC);
+        let name = format!("{}-{partition}", write_history::TOPIC);
         check_replicas(&world.cluster, &name, &assignments[&name].1, 0..end);
     }
 }
@@ -139,7 +141,7 @@ fn needs_unclean_election(
     // A topic that is created while the other brokers are fenced has only one eligible replica.
     let has_lost_disk = |id: &BrokerId| world.cluster.node(id.0).has_lost_disk();
     let has_lost_leader = match topic {
-        writer::TOPIC => world
+        write_history::TOPIC => world
             .writes
             .borrow()
             .may_lose_records(partition.partition_index),

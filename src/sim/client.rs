@@ -9,8 +9,9 @@ use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
 use kafka_protocol::protocol::{Request, StrBytes};
 use tracing::{debug, trace};
 
-use super::cluster::BROKER_PORT;
-use super::{TOPIC, World};
+use super::node::BROKER_PORT;
+use super::topics::TOPIC;
+use super::world::World;
 use crate::base::Backoff;
 use crate::client::Connection;
 use crate::os::{clock, sim};

@@ -5,16 +5,11 @@ use std::rc::Rc;
 
 use tracing::info;
 
-use super::node::SimNode;
-use crate::os::sim::{self, host::Host, net};
+use super::node::{BROKER, CONTROLLER_PORT, SimNode};
+use crate::os::sim::host::Host;
+use crate::os::sim::{self, net};
 
-pub(super) const BROKER_PORT: u16 = 9092;
-pub(super) const CONTROLLER_PORT: u16 = 9093;
 pub(super) const REPLICATION_FACTOR: usize = 3;
-
-pub(super) const BOTH: &str = "broker,controller";
-pub(super) const BROKER: &str = "broker";
-pub(super) const CONTROLLER: &str = "controller";
 
 /// The value of `process.roles` for each node.
 pub(super) type Layout = &'static [&'static str];

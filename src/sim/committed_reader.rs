@@ -9,10 +9,11 @@ use kafka_protocol::messages::offset_fetch_request::{
 };
 
 use super::client::{Client, succeeded, text};
-use super::cluster::BROKER_PORT;
 use super::consumer::{self, COORDINATOR_ERRORS, Isolation, OFFSETS_VERSION};
+use super::node::BROKER_PORT;
+use super::topics::{PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC};
 use super::transactional_producer::group_of;
-use super::{PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC, World};
+use super::world::World;
 use crate::os::sim;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::records::batch::Batches;

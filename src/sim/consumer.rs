@@ -14,10 +14,10 @@ use kafka_protocol::messages::{
     FetchRequest, FindCoordinatorRequest, OffsetCommitRequest, OffsetFetchRequest,
 };
 
-use super::TOPIC;
 use super::client::{Client, VERSION_WITH_NAMES, succeeded, text};
-use super::cluster::BROKER_PORT;
 use super::history::RecordId;
+use super::node::BROKER_PORT;
+use super::topics::TOPIC;
 use crate::os::{clock, sim};
 use crate::protocol::error::ErrorCode;
 use crate::protocol::records::batch::Batches;

@@ -10,11 +10,11 @@ use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::timeout;
 use tracing::info;
 
-use super::admin::METADATA_TOPIC;
 use super::client::Client;
-use super::cluster::{AllowedCrashes, BROKER_PORT, CONTROLLER_PORT, Cluster};
-use super::node::SimNode;
-use super::{USED_PARTITIONS, World};
+use super::cluster::{AllowedCrashes, Cluster};
+use super::node::{BROKER_PORT, CONTROLLER_PORT, SimNode};
+use super::topics::{METADATA_TOPIC, USED_PARTITIONS};
+use super::world::World;
 use crate::os::sim::host::Crash;
 use crate::os::sim::net::{self, Detour, Link};
 use crate::os::sim_disk::Failure;

@@ -1,8 +1,7 @@
 //! Members of one classic group and of one consumer group (KIP-848), which sometimes outstay their
 //! sessions. No two of them may own a partition in the same generation or epoch.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use bytes::Bytes;
@@ -19,12 +18,13 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use tokio::task::JoinHandle;
 
-use super::World;
 use super::client::{Client, succeeded, text};
-use super::cluster::BROKER_PORT;
 use super::consumer::{COORDINATOR_ERRORS, OFFSETS_VERSION, find_coordinator};
-use super::writer::{PARTITIONS, TOPIC};
-use crate::os::sim::{self, process::Process};
+use super::node::BROKER_PORT;
+use super::world::World;
+use super::write_history::{PARTITIONS, TOPIC};
+use crate::os::sim;
+use crate::os::sim::process::Process;
 use crate::protocol::error::ErrorCode;
 
 const CLASSIC_GROUP: &str = "classic";
@@ -34,64 +34,6 @@ const MEMBERS: usize = 3;
 const SESSION_TIMEOUT_MS: i32 = 2000;
 /// A client waits longer than this for a response.
 const REBALANCE_TIMEOUT_MS: i32 = 1500;
-
-/// What the members have been assigned.
-#[derive(Default)]
-pub(super) struct GroupHistory {
-    generations: BTreeMap<i32, Generation>,
-    /// The member of the consumer group by partition and member epoch.
-    owners: BTreeMap<(i32, i32), usize>,
-    /// The partitions in the last assignment of each member of the consumer group.
-    owned: BTreeMap<usize, Vec<i32>>,
-    has_classic_group_settled: bool,
-    has_consumer_group_settled: bool,
-}
-
-/// A generation of the classic group in which a member has got its assignment.
-struct Generation {
-    /// Identifies the assignments that the group leader has sent in one request.
-    plan: String,
-    /// The members that have sent a successful heartbeat after the repair.
-    confirmed: BTreeSet<usize>,
-}
-
-impl GroupHistory {
-    fn saw_plan(&mut self, generation: i32, plan: &str) {
-        let new = || Generation {
-            plan: plan.to_owned(),
-            confirmed: BTreeSet::new(),
-        };
-        let known = &self.generations.entry(generation).or_insert_with(new).plan;
-        assert!(
-            known == plan,
-            "two assignments: {known} and {plan} in generation {generation}"
-        );
-    }
-
-    fn saw_owner(&mut self, partition: i32, epoch: i32, member: usize) {
-        let known = *self.owners.entry((partition, epoch)).or_insert(member);
-        assert!(
-            known == member,
-            "two owners: {known} and {member} of partition {partition} in epoch {epoch}"
-        );
-    }
-
-    fn newest_generation(&self) -> i32 {
-        self.generations.keys().next_back().copied().unwrap_or(0)
-    }
-}
-
-impl fmt::Display for GroupHistory {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let epoch = self.owners.keys().map(|(_, epoch)| *epoch).max();
-        write!(
-            out,
-            "generation {}, group epoch {}",
-            self.newest_generation(),
-            epoch.unwrap_or(0)
-        )
-    }
-}
 
 /// Starts the members, which end once the repaired cluster has given each of them its share.
 pub(super) fn start(world: &Rc<World>, processes: &[Rc<Process>]) -> Vec<JoinHandle<()>> {
@@ -317,28 +259,5 @@ impl Member {
         let is_even = owners.collect::<BTreeSet<_>>().len() == MEMBERS;
         groups.has_consumer_group_settled |= is_even && world.is_repaired.get();
         Some(0)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    #[should_panic(expected = "two assignments: b and c")]
-    fn two_assignments_in_a_generation_are_found() {
-        let mut history = GroupHistory::default();
-        for (generation, plan) in [(1, "a"), (2, "b"), (2, "b"), (2, "c")] {
-            history.saw_plan(generation, plan);
-        }
-    }
-
-    #[test]
-    #[should_panic(expected = "two owners: 1 and 2")]
-    fn two_owners_in_an_epoch_are_found() {
-        let mut history = GroupHistory::default();
-        for (epoch, member) in [(1, 0), (2, 1), (2, 2)] {
-            history.saw_owner(0, epoch, member);
-        }
     }
 }

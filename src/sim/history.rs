@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::groups::GroupHistory;
+use super::group_history::GroupHistory;
 use super::transaction_history::TransactionHistory;
 
 /// The observations of all clients.

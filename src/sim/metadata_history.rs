@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::availability::{Availability, Commit};
 use super::cluster::Cluster;
 use super::stored::has_metadata;
-use super::writer;
+use super::write_history;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::topics::LeaderRecovery;
 use crate::os::sim;
@@ -152,7 +152,7 @@ fn elected_leader(batch: &Batch<'_>) -> Option<i32> {
 }
 
 fn unclean_elections(before: &MetadataImage, after: &MetadataImage) -> Vec<i32> {
-    let topics = [before, after].map(|image| image.topics.topic_by_name(writer::TOPIC));
+    let topics = [before, after].map(|image| image.topics.topic_by_name(write_history::TOPIC));
     let [Some(before), Some(after)] = topics else {
         return Vec::new();
     };

@@ -2,15 +2,30 @@
 //!
 //! A run starts a cluster and its clients, injects faults, repairs everything and checks the result.
 //!
-//! - `cluster`, `node`: the nodes and their options; `world`: what all parts of a run share
-//! - `themes`: the families of faults, of which a seed has one; `faults`: random faults of all kinds
-//! - `client`: requests; `producer`, `consumer`, `admin`: the full workload
-//! - `history`: what clients have seen, checked as it arrives; `checks`: the state at the end
-//! - `transactional_producer`, `committed_reader`, `transaction_history`: the same for transactions
-//! - `writer`: a light workload, and the losses that Kafka's design allows; `groups`: group members
-//! - `metadata_history`, `availability`: checks of every metadata batch when a node applies it
+//! - `cluster`: the roles and options of the nodes
+//! - `node`: one node through all its restarts
+//! - `world`: what all parts of a run share
+//! - `themes`: the families of faults, of which a seed has one
+//! - `faults`: random faults of all kinds
+//! - `client`: the connections and requests of a client
+//! - `topics`: the topics of the full workload
+//! - `producer`: its idempotent producers
+//! - `consumer`: its consumers
+//! - `admin`: its administrator
+//! - `transactional_producer`: its transactions
+//! - `committed_reader`: its reader of committed records
+//! - `history`: what these clients have seen, checked as it arrives
+//! - `transaction_history`: the same for transactions
+//! - `writer`: a light workload
+//! - `write_history`: its records, and the losses that Kafka's design allows
+//! - `groups`: group members
+//! - `group_history`: their assignments
+//! - `metadata_history`: checks of every metadata batch when a node applies it
+//! - `availability`: checks of the fencings and elections in these batches
+//! - `checks`: the state at the end
 //! - `stored`: the logs on the disks
-//! - `seeds`: the tests, which run each seed in a new process; `logging`: the log of a run
+//! - `seeds`: the tests, which run each seed in a new process
+//! - `logging`: the log of a run
 
 mod admin;
 mod availability;
@@ -20,6 +35,7 @@ mod cluster;
 mod committed_reader;
 mod consumer;
 mod faults;
+mod group_history;
 mod groups;
 mod history;
 mod logging;
@@ -29,9 +45,11 @@ mod producer;
 mod seeds;
 mod stored;
 mod themes;
+mod topics;
 mod transaction_history;
 mod transactional_producer;
 mod world;
+mod write_history;
 mod writer;
 
 use std::path::Path;
@@ -41,29 +59,13 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use tokio::task::{JoinError, JoinHandle};
 
-use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
-use crate::os::sim::{self, process::Process};
-use client::Client;
-use cluster::Cluster;
-use themes::{Theme, Workload};
-use world::{PROGRESS_TIMEOUT, World, complete_within};
-
-/// The topic that producers and consumers use.
-const TOPIC: &str = "records";
-/// The topic that transactions write to.
-const TRANSACTIONAL_TOPIC: &str = "transactions";
-/// The number of partitions of each of them.
-const PARTITIONS: i32 = 2;
-
-/// All partitions that get records.
-const USED_PARTITIONS: &[(&str, i32)] = &[
-    (TOPIC, 0),
-    (TOPIC, 1),
-    (TRANSACTIONAL_TOPIC, 0),
-    (TRANSACTIONAL_TOPIC, 1),
-    (GROUP_METADATA_TOPIC, 0),
-    (TRANSACTION_STATE_TOPIC, 0),
-];
+use self::client::Client;
+use self::cluster::Cluster;
+use self::themes::{Theme, Workload};
+use self::topics::PARTITIONS;
+use self::world::{PROGRESS_TIMEOUT, World, complete_within};
+use crate::os::sim;
+use crate::os::sim::process::Process;
 
 /// The virtual time in which the faults of a theme, with their waits for progress, must end.
 const FAULTS_TIMEOUT: Duration = Duration::from_secs(180);
@@ -148,7 +150,7 @@ async fn start_writers(world: &Rc<World>, processes: &[Rc<Process>]) -> Vec<Join
     let setup = processes[0].spawn(writer::create_topic(Client::new(world)));
     complete("the first topic", setup).await;
     let start = |partition| sim::pick(processes).spawn(writer::run(world.clone(), partition));
-    (0..writer::PARTITIONS).map(start).collect()
+    (0..write_history::PARTITIONS).map(start).collect()
 }
 
 async fn complete<T>(step: &str, work: impl Future<Output = Result<T, JoinError>>) -> T {

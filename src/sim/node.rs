@@ -10,13 +10,17 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use super::cluster::{BROKER, BROKER_PORT, CONTROLLER, CONTROLLER_PORT};
 use crate::config::{BrokerConfig, ConfigError};
-use crate::os::clock;
-use crate::os::sim::host::Crash;
+use crate::os::sim::host::{Crash, Host};
 use crate::os::sim::process::Process;
-use crate::os::sim::{self, host::Host};
+use crate::os::{clock, sim};
 use crate::server::node::Node;
+
+pub(super) const BROKER_PORT: u16 = 9092;
+pub(super) const CONTROLLER_PORT: u16 = 9093;
+pub(super) const BOTH: &str = "broker,controller";
+pub(super) const BROKER: &str = "broker";
+pub(super) const CONTROLLER: &str = "controller";
 
 /// The options of a node by their names.
 pub(super) type Properties = BTreeMap<String, String>;

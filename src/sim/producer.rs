@@ -6,10 +6,10 @@ use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProdu
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest};
 use tracing::debug;
 
-use super::TOPIC;
 use super::client::{Client, SERVER_TIMEOUT_MS, VERSION_WITH_NAMES, succeeded, text};
-use super::cluster::BROKER_PORT;
 use super::history::RecordId;
+use super::node::BROKER_PORT;
+use super::topics::TOPIC;
 use crate::os::{clock, sim};
 use crate::protocol::error::ErrorCode;
 use crate::protocol::records::build::BatchBuilder;

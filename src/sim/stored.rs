@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::admin::METADATA_TOPIC;
 use super::node::SimNode;
+use super::topics::METADATA_TOPIC;
 use crate::os::disk::Disk;
 use crate::protocol::records::batch::{Batch, Batches};
 

@@ -16,11 +16,12 @@ use kafka_protocol::protocol::Request;
 use tracing::debug;
 
 use super::client::{Client, succeeded, text};
-use super::cluster::BROKER_PORT;
 use super::consumer::{COORDINATOR_ERRORS, CoordinatorKind, find_coordinator_of};
+use super::node::BROKER_PORT;
 use super::producer::{PRODUCE_ERRORS, produce_request};
+use super::topics::{PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC};
 use super::transaction_history::Commit;
-use super::{PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC, World};
+use super::world::World;
 use crate::os::{clock, sim};
 use crate::protocol::error::ErrorCode;
 use crate::protocol::records::build::BatchBuilder;

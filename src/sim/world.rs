@@ -11,11 +11,12 @@ use tracing::info;
 use super::cluster::Cluster;
 use super::history::History;
 use super::metadata_history::MetadataHistory;
-use super::writer::{self, InherentLoss, Writes};
+use super::write_history::{self, InherentLoss, Writes};
 use crate::base::NodeId;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::topics::Partition;
-use crate::os::sim::{self, process::Process};
+use crate::os::sim;
+use crate::os::sim::process::Process;
 use crate::quorum::inspection;
 
 /// The virtual time in which a cluster without faults must complete a step.
@@ -69,7 +70,7 @@ impl World {
     /// A partition of the `writer` in the newest committed metadata.
     pub(super) fn partition(&self, index: i32) -> Partition {
         let image = self.image();
-        let topic = image.topics.topic_by_name(writer::TOPIC).unwrap();
+        let topic = image.topics.topic_by_name(write_history::TOPIC).unwrap();
         Partition::clone(&topic.partitions[&index])
     }
 
@@ -136,7 +137,7 @@ impl World {
         if !self.cluster.brokers().contains(&node) {
             return;
         }
-        for index in 0..writer::PARTITIONS {
+        for index in 0..write_history::PARTITIONS {
             let partition = self.partition(index);
             if partition.leader.0 == node || partition.last_known_elr == [NodeId(node)] {
                 let mut writes = self.writes.borrow_mut();

@@ -5,12 +5,13 @@ use std::net::IpAddr;
 
 use tracing::info;
 
-use super::{sleep_ms, start_all, stir_clients};
+use super::steps::{sleep_ms, start_all, stir_clients};
 use crate::os::sim::{self, net::Detour};
+use crate::sim::admin;
 use crate::sim::client::Client;
-use crate::sim::cluster::{BROKER_PORT, CONTROLLER_PORT};
 use crate::sim::faults::divert;
-use crate::sim::{World, admin};
+use crate::sim::node::{BROKER_PORT, CONTROLLER_PORT};
+use crate::sim::world::World;
 
 pub(super) async fn run(mut client: Client) {
     let world = client.world.clone();

@@ -3,11 +3,12 @@
 use std::path::Path;
 use std::rc::Rc;
 
-use super::{sleep_ms, stir_clients};
+use super::steps::{sleep_ms, stir_clients};
 use crate::os::sim::{self, host::Host};
 use crate::sim::client::Client;
 use crate::sim::node::SimNode;
-use crate::sim::{World, admin, writer};
+use crate::sim::world::World;
+use crate::sim::{admin, writer};
 
 /// The host of the second process.
 const SPARE_HOST: u8 = 7;

@@ -7,15 +7,14 @@ use std::time::Duration;
 
 use tracing::info;
 
-use super::{sleep_ms, stir_clients};
+use super::steps::{sleep_ms, stir_clients};
 use crate::base::NodeId;
 use crate::os::sim::net::{self, Detour, Link};
 use crate::os::{clock, sim};
-use crate::sim::World;
 use crate::sim::client::Client;
-use crate::sim::cluster::{BROKER_PORT, CONTROLLER_PORT};
 use crate::sim::faults::divert;
-use crate::sim::node::SimNode;
+use crate::sim::node::{BROKER_PORT, CONTROLLER_PORT, SimNode};
+use crate::sim::world::World;
 
 /// With the heartbeat interval before it and the retries after it, a fault of this length stays below
 /// the session timeout.

@@ -11,17 +11,16 @@ mod links;
 mod options;
 mod outage;
 mod snapshots;
+mod steps;
 mod unclean;
 mod voter_disks;
-
-use std::ops::RangeInclusive;
 
 use futures_util::future::LocalBoxFuture;
 
 use super::client::Client;
-use super::cluster::{BOTH, BROKER, CONTROLLER, Layout, Timeouts};
-use super::{World, faults};
-use crate::os::{clock, sim};
+use super::cluster::{Layout, Timeouts};
+use super::faults;
+use super::node::{BOTH, BROKER, CONTROLLER};
 
 /// A family of faults, with the clusters and the clients that it needs.
 pub(super) struct Theme {
@@ -139,24 +138,4 @@ pub(super) fn names() -> Vec<&'static str> {
     names.sort_unstable();
     names.dedup();
     names
-}
-
-async fn sleep_ms(range: RangeInclusive<usize>) {
-    clock::sleep(sim::millis(range)).await;
-}
-
-/// Wakes the clients, and waits until some of their requests are under way.
-async fn stir_clients(world: &World) {
-    world.fault_is_near.notify_waiters();
-    sleep_ms(0..=12).await;
-}
-
-/// Starts the nodes that do not run, in a random order and with random pauses.
-async fn start_all(world: &World) {
-    for node in sim::shuffled(&world.cluster.nodes) {
-        if !node.process().is_alive() {
-            node.start();
-            sleep_ms(sim::pick(&[0..=20, 0..=3000])).await;
-        }
-    }
 }

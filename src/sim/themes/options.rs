@@ -3,12 +3,12 @@
 
 use tracing::info;
 
-use super::{sleep_ms, stir_clients};
+use super::steps::{sleep_ms, stir_clients};
 use crate::os::sim;
+use crate::sim::admin;
 use crate::sim::client::Client;
-use crate::sim::cluster::{BOTH, BROKER, BROKER_PORT, CONTROLLER, CONTROLLER_PORT};
-use crate::sim::node::SimNode;
-use crate::sim::{World, admin};
+use crate::sim::node::{BOTH, BROKER, BROKER_PORT, CONTROLLER, CONTROLLER_PORT, SimNode};
+use crate::sim::world::World;
 
 const VOTERS: &str = "controller.quorum.voters";
 const LOG_DIRS: &str = "log.dirs";

@@ -4,12 +4,13 @@
 use futures_util::future::join_all;
 use tracing::info;
 
-use super::{sleep_ms, start_all, stir_clients};
+use super::steps::{sleep_ms, start_all, stir_clients};
 use crate::os::sim;
 use crate::os::sim::host::Crash;
 use crate::sim::client::Client;
 use crate::sim::stored::replica_dir;
-use crate::sim::{World, writer};
+use crate::sim::world::World;
+use crate::sim::{write_history, writer};
 
 pub(super) async fn run(client: Client) {
     let world = &client.world;
@@ -62,7 +63,7 @@ async fn remove_replica_of_stopped_cluster(world: &World) {
     };
     join_all(cluster.brokers().into_iter().map(stop)).await;
     let node = cluster.node(sim::pick(&world.partition(index).replicas).0);
-    let dir = replica_dir(node, &format!("{}-{index}", writer::TOPIC));
+    let dir = replica_dir(node, &format!("{}-{index}", write_history::TOPIC));
     info!("{} is removed", dir.display());
     world.loses_records(node.id());
     node.host.remove_dir(&dir);

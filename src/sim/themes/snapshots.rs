@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{sleep_ms, start_all};
+use super::steps::{sleep_ms, start_all};
 use crate::os::sim::net::Link;
 use crate::os::{clock, sim};
 use crate::sim::admin;

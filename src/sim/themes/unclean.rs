@@ -1,12 +1,13 @@
 //! Unclean elections. They may lose only the records that the new leader never had, and afterwards all
 //! replicas agree again.
 
-use super::{sleep_ms, start_all, stir_clients};
+use super::steps::{sleep_ms, start_all, stir_clients};
 use crate::metadata::image::configs::Resource;
 use crate::os::sim;
 use crate::sim::admin::{self, NEW_TOPIC_PREFIX};
 use crate::sim::client::Client;
-use crate::sim::writer::{self, InherentLoss, PARTITIONS, TOPIC};
+use crate::sim::write_history::{InherentLoss, PARTITIONS, TOPIC};
+use crate::sim::writer;
 
 pub(super) async fn run(mut client: Client) {
     writer::write_some(&client.world).await;

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::{sleep_ms, start_all};
+use super::steps::{sleep_ms, start_all};
 use crate::os::sim;
 use crate::os::sim::net::{self, Link};
 use crate::sim::admin;
 use crate::sim::client::Client;
 use crate::sim::node::SimNode;
 use crate::sim::stored::metadata_log_dir;
-use crate::sim::writer::{self, InherentLoss};
+use crate::sim::write_history::{self, InherentLoss};
 
 /// A bare majority commits a change. One of them loses its disk, and the others vanish while it copies
 /// the log. It must not help to elect a voter that lacks the change, not even after a restart.
@@ -154,7 +154,7 @@ pub(super) async fn lose_majority(mut client: Client) {
         world.history.borrow_mut().forget_leaders();
         let mut writes = world.writes.borrow_mut();
         writes.losses.insert(InherentLoss::MetadataOnlyOnLostDisks);
-        for partition in 0..writer::PARTITIONS {
+        for partition in 0..write_history::PARTITIONS {
             writes.excuse(InherentLoss::MetadataOnlyOnLostDisks, partition, calm_until);
         }
         drop(writes);
