@@ -1,11 +1,16 @@
 //! This process as a client of brokers: it connects, negotiates versions and sends requests. Brokers
 //! must run Kafka 3.0 or later.
 //!
-//! - `connection`: one connection to one broker. - `cluster`: finds the right broker of a cluster.
-//! - `error`: why a request got no response. - `producer`: writes records to a topic.
-//! - `consumer`: reads records from partitions. - `group_member`: a member of a consumer group.
-//! - `node`: connects to other nodes of this node's cluster. - `controller`: reaches its active
-//!   controller. - `encoding`: requests and responses as bytes. - `pool`: reuses connections.
+//! - `connection`: one connection to one broker.
+//! - `encoding`: requests and responses as bytes.
+//! - `error`: why a request got no response.
+//! - `cluster`: finds the right broker of a cluster.
+//! - `producer`: writes records to a topic.
+//! - `consumer`: reads records from partitions.
+//! - `group_member`: a member of a consumer group.
+//! - `node`: connects to other nodes of this node's cluster.
+//! - `controller`: reaches its active controller.
+//! - `pool`: reuses connections.
 
 mod cluster;
 mod connection;

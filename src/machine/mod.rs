@@ -43,7 +43,7 @@ pub(crate) trait Machine: Sized + 'static {
     /// Applies a record. Durable state changes only here.
     fn replay(&mut self, record: &Self::Record);
 
-    /// The next time at which `expire_timers` must be called.
+    /// The next time at which `expire_timer` must be called.
     fn next_deadline(&self) -> Option<Instant>;
 
     /// Handles the first timer that is due.

@@ -1,7 +1,9 @@
 //! Starts and stops a node, and connects its parts.
 //!
 //! - `node`: starts all parts of this process in order, and stops them in reverse.
-//! - `parts`: what both roles share. - `listeners`: their sockets. - `fault`: why a start fails.
+//! - `parts`: what both roles share.
+//! - `listeners`: their sockets.
+//! - `fault`: why a start fails.
 //! - `broker`: starts and stops the broker.
 //! - `controller`: runs the active controller while this node leads the quorum.
 //! - `exit_watch`: finds proof that the process of a broker has ended.

@@ -67,15 +67,15 @@ impl Publisher {
     }
 
     /// Publishes every update until the quorum or the task group stops. All parts must have started
-    /// with the last image from `follower`.
-    pub(super) fn run(self, mut follower: ImageUpdates, tasks: &Tasks) {
+    /// with the last image from `updates`.
+    pub(super) fn run(self, mut updates: ImageUpdates, tasks: &Tasks) {
         let group = tasks.clone();
         tasks.spawn("publisher", async move {
             loop {
                 let update = tokio::select! {
                     biased;
                     () = group.stopped() => return,
-                    update = follower.next() => update,
+                    update = updates.next() => update,
                 };
                 let Some(ImageUpdate { published, changes }) = update else {
                     return;
