@@ -15,6 +15,7 @@ use bytes::{Buf, BufMut, BytesMut};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Mutex, oneshot};
 
+use crate::base::Backoff;
 use crate::os::clock;
 use crate::os::disk::File;
 
@@ -529,10 +530,9 @@ async fn transmit(
         {
             clock::sleep_until(turn).await;
         }
-        let mut timeout = RETRANSMISSION_MIN;
+        let mut timeouts = Backoff::doubling(RETRANSMISSION_MIN);
         while super::below(100) < link().loss_percent {
-            clock::sleep(timeout).await;
-            timeout = (2 * timeout).min(RETRANSMISSION_MAX);
+            clock::sleep(timeouts.next_delay(RETRANSMISSION_MAX)).await;
         }
         if NETWORK.with_borrow(|network| network.power_losses_of_sender(route)) != power_losses {
             return;
