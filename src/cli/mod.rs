@@ -2,6 +2,7 @@
 //!
 //! - `settings`: the options of a node at its start
 //! - `logging`: the format and the levels of the log
+//! - `logger_aliases`: the former paths of modules in its filter
 //! - `signals`: the signals that stop a node
 //! - `setup`: writes the configuration of a container
 //! - `health`: checks whether the node on this machine is in service
