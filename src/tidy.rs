@@ -123,10 +123,6 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Directories that still have circles, in themselves or in their folders.
-#[rustfmt::skip]
-const WITH_CIRCLES: &[&str] = &[];
-
 /// Modules that only tests compile, and that follow the rules nevertheless.
 const SIMULATION: &[&str] = &["sim", "os/sim", "os/sim_disk.rs"];
 
@@ -202,13 +198,7 @@ fn assert_none(violations: impl IntoIterator<Item = String>) {
 #[test]
 fn every_entry_of_the_tables_matches_a_file() {
     let layers: Vec<_> = LAYERS.iter().map(|(dir, _)| *dir).collect();
-    let tables = [
-        &layers,
-        WITH_CIRCLES,
-        SIMULATION,
-        WITHOUT_ERROR_CODES,
-        PURE_MODULES,
-    ];
+    let tables = [&layers, SIMULATION, WITHOUT_ERROR_CODES, PURE_MODULES];
     let matches = |place| MODULES.values().any(|module| is_in(&module.file, &[place]));
     let stale = tables.concat().into_iter().filter(|place| !matches(*place));
     assert_none(stale.map(|place| format!("{place} matches no file")));
@@ -243,7 +233,6 @@ fn directories_import_only_what_the_table_allows() {
 #[test]
 fn modules_do_not_import_each_other_in_a_circle() {
     let circles = circles::circles(&IMPORTS).into_iter();
-    let circles = circles.filter(|circle| !is_in(&circle.dir, WITH_CIRCLES));
     assert_none(circles.map(|circle| circle.to_string()));
 }
 
