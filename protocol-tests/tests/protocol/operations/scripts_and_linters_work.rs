@@ -153,7 +153,7 @@ fn the_test_script_counts_passed_failed_and_skipped_tests() {
         "profile": {"test": true},
         "target": {"name": "protocol"},
     });
-    let cargo = format!("#!/bin/sh\necho '{runner}'\necho '{program}'\n");
+    let cargo = format!("#!/bin/sh\n[ $1 != build ] || printf '%s\\n' '{runner}' '{program}'\n");
     copy.write_executable("bin/cargo", &cargo);
     for (line, exit, end) in [
         ("test protocol passes", 0, "\n1 passed, 0 failed\n"),
