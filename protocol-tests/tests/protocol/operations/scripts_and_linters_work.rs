@@ -32,6 +32,7 @@ impl ScriptsCopy {
         cp.arg(copy.directory.path());
         run("cp", &mut cp, b"", Duration::from_secs(10)).expect_success();
         copy.write_executable("scripts/install-test-tools", "#!/bin/sh\n");
+        copy.write_executable("bin/docker", "#!/bin/sh\n");
         // This replacement for cargo prints its arguments and the variables set for tests.
         copy.write_executable(
             "bin/cargo",
@@ -87,7 +88,7 @@ fn scripts_accept_their_documented_options() {
         (
             "bench smoke",
             0,
-            "cargo test -p protocol-tests --test protocol costs::requests_stay_within_their_cost_limits",
+            "--test protocol requests_stay_within_their_cost_limits",
         ),
         // Only the last option has an invalid value, so the earlier ones are accepted.
         (
@@ -144,7 +145,6 @@ fn the_test_script_counts_passed_failed_and_skipped_tests() {
     skip_unless_barnabas!();
     let copy = ScriptsCopy::new();
     copy.write_executable("program", TEST_PROGRAM);
-    copy.write_executable("bin/docker", "#!/bin/sh\n");
     let root = copy.directory.path();
     let runner = json!({"executable": env!("CARGO_BIN_EXE_run-tests")});
     let program = json!({
