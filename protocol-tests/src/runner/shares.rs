@@ -10,11 +10,25 @@ use super::schedule::Share;
 /// Slow tests come first, so that none of them runs alone at the end.
 const SHARES: &[(&str, Share)] = &[
     ("first_record_is_served_within_60_ms", Share::WholeMachine),
+    ("kafka_log_directories_are_usable", Share::OneCore),
+    ("compaction_matches_kafka", Share::OneCore),
+    ("mixed_clusters_replicate_both_ways", Share::OneCore),
+    ("clusters_lose_nothing_under_load", Share::OneCore),
+    ("clients_use_transactions", Share::OneCore),
+    ("transactions_survive_crashes", Share::OneCore),
+    ("unit::sim::seeds", Share::OneCore),
     ("idle_broker_makes_no_system_calls", Share::None),
     ("groups_read_every_record", Share::None),
     ("quorum_survives_lost_controllers", Share::None),
     ("quorum_is_never_split", Share::None),
     ("brokers_are_fenced_only_on_proof", Share::None),
+    ("partitions_outlast_failing_replicas", Share::None),
+    ("replicas_return_after_losses", Share::None),
+    ("groups_outlast_a_full_disk", Share::None),
+    ("large_groups_rebalance_evenly", Share::None),
+    ("recorded_requests_get_the_responses_of_kafka", Share::None),
+    ("listeners_enforce_connection_limits", Share::None),
+    ("lost_writes_leave_no_holes", Share::None),
 ];
 
 /// The tests of `scripts/test quick`, which start no Java and no container.
