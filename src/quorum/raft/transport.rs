@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::error::{Fatal, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
+use openraft::network::{self, RPCOption, RaftNetwork, RaftNetworkFactory};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
 };
@@ -13,7 +13,7 @@ use openraft::{OptionalSend, Snapshot, Vote};
 use tokio::sync::watch;
 
 use super::entry::{Entry, EntryId, RaftTypes};
-use crate::base::{NodeId, Uuid};
+use crate::base::{Backoff, NodeId, Uuid};
 use crate::os::{clock, tasks};
 use crate::protocol::codec::Field;
 use crate::protocol::records::checksum::crc32c;
@@ -43,6 +43,7 @@ impl RaftNetworkFactory<RaftTypes> for Peers {
         VoterClient {
             returns: peers.returns.subscribe(),
             retry_delay: Duration::ZERO,
+            backoff: append_backoff(&peers),
             directory: peers.recent_directory(voter),
             acknowledged_offset: 0,
             accepts_fragments: None,
@@ -53,12 +54,18 @@ impl RaftNetworkFactory<RaftTypes> for Peers {
     }
 }
 
+fn append_backoff(peers: &Peers) -> Backoff {
+    let step = peers.shared.settings.timeouts.retry_backoff;
+    Backoff::growing(step.min(RETRY_DELAY_MAX), 200, step)
+}
+
 /// The client for requests to one other voter, for one election or one leadership.
 pub(crate) struct VoterClient {
     peers: Peers,
     voter: NodeId,
     /// The delay before the next append, which grows with each failed one.
     retry_delay: Duration,
+    backoff: Backoff,
     returns: watch::Receiver<()>,
     /// The directory in the last response. With this and `acknowledged_offset`, a voter notices that
     /// it has started with an older disk.
@@ -145,9 +152,9 @@ impl VoterClient {
         };
         if response.is_ok() {
             self.retry_delay = Duration::ZERO;
+            self.backoff = append_backoff(&self.peers);
         } else {
-            let step = self.peers.shared.settings.timeouts.retry_backoff;
-            self.retry_delay = (self.retry_delay * 2 + step).min(RETRY_DELAY_MAX);
+            self.retry_delay = self.backoff.next_delay(RETRY_DELAY_MAX);
             self.accepts_fragments = None;
             self.fragment_size.shrink();
         }
@@ -264,8 +271,8 @@ impl VoterClient {
 }
 
 impl RaftNetwork<RaftTypes> for VoterClient {
-    fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(
+    fn backoff(&self) -> network::Backoff {
+        network::Backoff::new(std::iter::repeat(
             self.peers.shared.settings.timeouts.retry_backoff,
         ))
     }
