@@ -15,21 +15,6 @@ use crate::replica::partition::Partition;
 use crate::replica::partition::config::duration_from_ms;
 
 impl Partition {
-    /// Schedules the expiry of producer state, which is cheap if it is already scheduled.
-    pub(in crate::replica) fn schedule_producer_expiry(&self) {
-        let is_scheduled = &self.is_producer_expiry_scheduled;
-        if !is_scheduled.load(Ordering::Relaxed) && !is_scheduled.swap(true, Ordering::AcqRel) {
-            self.background.producers.insert(self.key());
-        }
-    }
-
-    /// Updates the expiry timer after a configuration change or the deletion of the partition.
-    pub(in crate::replica) fn reschedule_producer_expiry(&self) {
-        if self.is_producer_expiry_scheduled.load(Ordering::Acquire) {
-            self.background.producers.insert(self.key());
-        }
-    }
-
     /// Returns the wall-clock time in milliseconds at which the next producer expires.
     fn expire_producers(&self, now_ms: WallClockMs) -> Option<WallClockMs> {
         self.with_log(|log| {

@@ -6,41 +6,15 @@ use std::sync::atomic::Ordering;
 
 use tracing::{info, warn};
 
-use crate::log::log::DeletedFiles;
 use crate::log::retention::{DeletionReason, RetentionPlan};
 use crate::os::clock;
 use crate::os::tasks::Tasks;
-use crate::replica::background_work::PendingDeletion;
-use crate::replica::changed_partitions::{PartitionKey, WallClockMs};
+use crate::replica::changed_partitions::WallClockMs;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
 use crate::replica::partition::config::duration_from_ms;
 
 impl Partition {
-    /// Queues the partition for the next retention or compaction round, which is cheap if it is
-    /// queued.
-    pub(crate) fn queue_for_cleanup(&self) {
-        if !self.is_cleanup_queued.load(Ordering::Relaxed)
-            && !self.is_cleanup_queued.swap(true, Ordering::AcqRel)
-        {
-            let changed = match self.reader().config().compact {
-                true => &self.background.cleaning,
-                false => &self.background.retention,
-            };
-            changed.insert(self.key());
-        }
-    }
-
-    /// Queues the partition even if it is queued, because a new `cleanup.policy` has another queue.
-    pub(in crate::replica) fn requeue_for_cleanup(&self) {
-        self.is_cleanup_queued.store(false, Ordering::Release);
-        self.queue_for_cleanup();
-    }
-
-    pub(in crate::replica) fn key(&self) -> PartitionKey {
-        (self.topic_id, self.name.partition)
-    }
-
     /// Deletes segments by age and size. Returns the wall-clock time in milliseconds at which to
     /// check the partition again.
     pub(in crate::replica) fn apply_retention(&self) -> Option<WallClockMs> {
@@ -82,14 +56,6 @@ impl Partition {
                 return retained.plan.next_check_ms;
             }
         }
-    }
-
-    /// Deletes files after `file.delete.delay.ms`, so that current readers can finish.
-    pub(in crate::replica) fn delete_files_later(&self, files: DeletedFiles) {
-        let delay = duration_from_ms(self.reader().config().file_delete_delay_ms);
-        let files = PendingDeletion::Files(files);
-        self.background
-            .schedule_deletion(clock::now() + delay, files);
     }
 
     /// Applies retention, and queues the partition for compaction if its topic is compacted now.

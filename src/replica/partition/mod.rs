@@ -9,6 +9,7 @@
 //! - `wait_list`: wakes requests that wait for a change of the partition.
 //! - `commit`: waits until records are committed.
 //! - `durability`: flushes that produce responses wait for.
+//! - `scheduling`: queues the partition for background tasks.
 //! - `verify`: guards the first write of a transaction.
 //! - `compaction_lock`: keeps compaction and truncation apart.
 //! - `replica_move`: the state of a move to another log directory.
@@ -26,6 +27,7 @@ pub(super) mod leadership;
 )]
 mod partition;
 pub(super) mod replica_move;
+mod scheduling;
 mod verify;
 pub(crate) mod wait_list;
 mod withdrawal;

@@ -1,0 +1,60 @@
+//! Queues a partition for the background tasks: retention, compaction, the expiry of producers and
+//! the deletion of files.
+
+use std::sync::atomic::Ordering;
+
+use super::config::duration_from_ms;
+use super::partition::Partition;
+use crate::log::log::DeletedFiles;
+use crate::os::clock;
+use crate::replica::background_work::PendingDeletion;
+use crate::replica::changed_partitions::PartitionKey;
+
+impl Partition {
+    /// Queues the partition for the next retention or compaction round, which is cheap if it is
+    /// queued.
+    pub(crate) fn queue_for_cleanup(&self) {
+        if !self.is_cleanup_queued.load(Ordering::Relaxed)
+            && !self.is_cleanup_queued.swap(true, Ordering::AcqRel)
+        {
+            let changed = match self.reader().config().compact {
+                true => &self.background.cleaning,
+                false => &self.background.retention,
+            };
+            changed.insert(self.key());
+        }
+    }
+
+    /// Queues the partition even if it is queued, because a new `cleanup.policy` has another queue.
+    pub(in crate::replica) fn requeue_for_cleanup(&self) {
+        self.is_cleanup_queued.store(false, Ordering::Release);
+        self.queue_for_cleanup();
+    }
+
+    pub(in crate::replica) fn key(&self) -> PartitionKey {
+        (self.topic_id, self.name.partition)
+    }
+
+    /// Schedules the expiry of producer state, which is cheap if it is already scheduled.
+    pub(in crate::replica) fn schedule_producer_expiry(&self) {
+        let is_scheduled = &self.is_producer_expiry_scheduled;
+        if !is_scheduled.load(Ordering::Relaxed) && !is_scheduled.swap(true, Ordering::AcqRel) {
+            self.background.producers.insert(self.key());
+        }
+    }
+
+    /// Updates the expiry timer after a configuration change or the deletion of the partition.
+    pub(in crate::replica) fn reschedule_producer_expiry(&self) {
+        if self.is_producer_expiry_scheduled.load(Ordering::Acquire) {
+            self.background.producers.insert(self.key());
+        }
+    }
+
+    /// Deletes files after `file.delete.delay.ms`, so that current readers can finish.
+    pub(in crate::replica) fn delete_files_later(&self, files: DeletedFiles) {
+        let delay = duration_from_ms(self.reader().config().file_delete_delay_ms);
+        let files = PendingDeletion::Files(files);
+        self.background
+            .schedule_deletion(clock::now() + delay, files);
+    }
+}
