@@ -35,9 +35,11 @@ const ALIASES: &[(&str, &str)] = &[
 pub(super) fn with_aliases(entry: &str) -> impl Iterator<Item = String> {
     let (module, level) = entry.split_at(entry.find('=').unwrap_or(entry.len()));
     let path = module.strip_prefix("barnabas::");
-    let aliases = ALIASES
-        .iter()
-        .filter(move |(former, _)| Some(*former) == path);
+    // A filter selects every logger whose name begins with its module.
+    let has_left = move |(former, present): &&(&str, &str)| {
+        path.is_some_and(|path| former.starts_with(path) && !present.starts_with(path))
+    };
+    let aliases = ALIASES.iter().filter(has_left);
     let aliases = aliases.map(move |(_, present)| format!("barnabas::{present}{level}"));
     std::iter::once(entry.to_owned()).chain(aliases)
 }

@@ -124,5 +124,9 @@ mod tests {
         assert!(!logs("replica::replication::fetcher", Level::TRACE));
         assert!(logs("replica::background::log_cleaner", Level::TRACE));
         assert!(!logs("replica::replication::truncation", Level::INFO));
+
+        let (filter, _) = complete_filter("warn,barnabas::net::connection=debug");
+        let targets: Targets = filter.parse().unwrap();
+        assert!(targets.would_enable("barnabas::net::registry", &Level::DEBUG));
     }
 }
