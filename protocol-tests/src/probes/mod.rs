@@ -48,6 +48,8 @@ pub const SETTINGS: &[(&str, &str)] = &[
 ];
 
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
+/// Less than the wait of the fetches that an event must wake, and more than a stall.
+const SHORTEST_WAIT: Duration = Duration::from_secs(10);
 const API_VERSIONS: i16 = 18;
 
 /// A line of `probes.jsonl`: a request and its expected response.
@@ -111,15 +113,13 @@ impl ProbeEntry {
         Some(Duration::from_millis(millis))
     }
 
-    /// Only the wait for a response that must not come is short.
     fn response_timeout(&self) -> Duration {
-        if !matches!(self.outcome(), "none" | "silent") {
-            return LONGEST_WAIT;
-        }
         let seconds = self.0.get("wait_s").and_then(Value::as_f64);
-        let quiet = self
-            .millis("quiet_ms")
-            .or_else(|| seconds.map(Duration::from_secs_f64));
+        let recorded = seconds.map(Duration::from_secs_f64);
+        if !matches!(self.outcome(), "none" | "silent") {
+            return recorded.map_or(LONGEST_WAIT, |it| SHORTEST_WAIT.max(2 * it));
+        }
+        let quiet = self.millis("quiet_ms").or(recorded);
         quiet.expect("an entry without a response says how long to wait")
     }
 }
@@ -144,12 +144,6 @@ impl ProbeSet {
     pub fn names(&self) -> BTreeSet<&str> {
         let probes = self.entries.iter().filter(|entry| entry.is_probe());
         probes.map(ProbeEntry::name).collect()
-    }
-
-    /// Whether the responses in a scenario depend on when its requests arrive.
-    pub fn is_timed(&self, scenario: &str) -> bool {
-        let mut entries = self.entries.iter().filter(|it| it.scenario() == scenario);
-        entries.any(|it| it.millis("pause_ms").is_some() || it.outcome() == "silent")
     }
 
     /// Runs the scenarios with the wanted names, in the order of the file.

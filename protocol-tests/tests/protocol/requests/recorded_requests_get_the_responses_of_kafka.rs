@@ -68,7 +68,16 @@ const MISSING_APIS: &[&str] = &[
 /// The number of probes that Barnabas matches. A skipped step also skips those that depend on it.
 const MATCHES: usize = 970;
 
-/// How often a scenario with pauses runs, since a stall lets its recorded timeouts expire early.
+/// The scenarios that race with short timeouts or pauses in the recording, which a stall can outlast.
+const TIMED: &[&str] = &[
+    "consumer-",
+    "fetch-topic-ids-stale",
+    "fetch-waiting",
+    "group-",
+    "offsets-of-deleted-topic",
+    "txn-timeout",
+    "txn-v",
+];
 const TIMED_ATTEMPTS: usize = 3;
 
 /// Set `PROTOCOL_TESTS_PROBES=configs` to run only scenarios whose names contain `configs`.
@@ -78,12 +87,17 @@ fn responses_to_recorded_requests_match_apache_kafka() {
     let table = ProbeSet::load();
     let mut tallies = run_scenarios(&table, |name| name.contains(&only));
     for _ in 1..TIMED_ATTEMPTS {
-        let mut again = tallies.clone();
-        again.retain(|name, tally| !tally.faults.is_empty() && table.is_timed(name));
-        if !again.is_empty() {
-            println!("these scenarios run again: {again:#?}");
-            tallies.extend(run_scenarios(&table, |name| again.contains_key(name)));
+        let has_differed = |name: &str| !tallies[name].faults.is_empty();
+        let is_timed = |name: &str| TIMED.iter().any(|start| name.starts_with(start));
+        let mut again: Vec<&str> = tallies.keys().copied().collect();
+        again.retain(|name| has_differed(name) && is_timed(name));
+        if again.is_empty() {
+            break;
         }
+        println!("note: these scenarios have differed, and get another attempt: {again:?}");
+        // The others run too, because their topics and groups may be the cause.
+        let repeated = run_scenarios(&table, |name| name.contains(&only)).into_iter();
+        tallies.extend(repeated.filter(|(name, _)| again.contains(name)));
     }
 
     let faults: Vec<_> = tallies.values().flat_map(|it| it.faults.clone()).collect();
@@ -109,7 +123,7 @@ fn responses_to_recorded_requests_match_apache_kafka() {
 }
 
 /// The result of one scenario.
-#[derive(Clone, Debug, Default)]
+#[derive(Default)]
 struct Tally {
     matches: usize,
     missing_apis: BTreeSet<String>,
