@@ -1,7 +1,7 @@
 //! The system calls of an idle broker, counted by strace.
 
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use protocol_tests::bench::measure::{allow_many_files, count_system_calls};
 use protocol_tests::wait::pause;
@@ -48,17 +48,22 @@ fn idle_partitions_and_connections_cause_no_system_calls() {
         .collect();
     // Background work follows the start and the creation of topics.
     pause(WATCHED);
-    let is_quiet = || {
-        let [of_empty, of_full] = thread::scope(|scope| {
+    let count = || {
+        let start = Instant::now();
+        let counts = thread::scope(|scope| {
             let counts = [&empty, &full].map(|it| scope.spawn(|| system_calls_while_idle(it)));
             counts.map(|count| count.join().unwrap())
         });
-        assert!(of_empty > 0);
         // One more heartbeat may fall into the measured time, which takes four or five calls.
-        of_full * 10 <= of_empty * 11 + 50 && of_empty < 60
+        let [of_empty, of_full] = counts;
+        assert!(of_empty > 0);
+        let is_quiet = of_full * 10 <= of_empty * 11 + 50 && of_empty < 60;
+        let is_prolonged = start.elapsed() > WATCHED + Duration::from_millis(500);
+        assert!(is_quiet || is_prolonged, "{counts:?}");
+        is_quiet
     };
-    // A stall prolongs a count. Work that recurs spoils every count.
-    assert!((0..4).any(|_| is_quiet()));
+    // Only a count that a stall has prolonged is repeated.
+    assert!((0..4).any(|_| count()));
     for connection in &mut idle {
         connection.check_api_versions();
     }

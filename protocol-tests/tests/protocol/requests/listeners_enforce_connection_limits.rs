@@ -140,10 +140,10 @@ fn the_limit_of_an_ip_address_overrides_the_default() {
 fn the_rate_of_new_connections_is_limited() {
     let broker =
         Broker::start_with(&[("listener.name.plaintext.max.connection.creation.rate", "5")]);
-    // The rate is averaged over ten seconds, so only the last five connections are delayed.
+    // The rate is averaged over ten seconds, so only the last twenty connections are delayed.
     let start = Instant::now();
-    let _kept = accepted_connections(broker.port(), 55);
-    assert!(start.elapsed() > Duration::from_millis(600));
+    let _kept = accepted_connections(broker.port(), 70);
+    assert!(start.elapsed() > Duration::from_secs(3));
 }
 
 #[test]
