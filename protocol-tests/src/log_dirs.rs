@@ -12,9 +12,9 @@ use kafka_protocol::messages::alter_replica_log_dirs_request::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic,
 };
 
-use crate::Broker;
 use crate::process::run;
 use crate::wire::{Connection, str_bytes, topic_name};
+use crate::{Broker, skip};
 
 /// Returns a stopped broker with a log directory that Apache Kafka wrote: `clean` or `crash`.
 pub fn prepare_with_kafka_data(name: &str, settings: &[(&str, &str)]) -> Broker {
@@ -116,11 +116,16 @@ pub fn compacted_up_to(broker: &Broker, topic: &str) -> i64 {
 pub struct SmallFileSystem(PathBuf);
 
 impl SmallFileSystem {
-    pub fn mount(path: &Path, size: &str) -> Self {
+    /// Returns nothing and skips the test if the machine allows no mounts.
+    pub fn mount(path: &Path, size: &str) -> Option<Self> {
         fs::create_dir_all(path).unwrap();
         let option = format!("size={size}");
-        run_as_root(&["mount", "-t", "tmpfs", "-o", &option, "tmpfs", utf8(path)]);
-        Self(path.to_owned())
+        let words = ["mount", "-t", "tmpfs", "-o", &option, "tmpfs", utf8(path)];
+        if !succeeds_as_root(&words) {
+            skip("mounting a file system needs root or sudo");
+            return None;
+        }
+        Some(Self(path.to_owned()))
     }
 
     /// Fills the remaining space with one file.
@@ -153,11 +158,14 @@ pub struct FailingDisk {
 }
 
 impl FailingDisk {
-    /// Returns `None` if the machine has no loop devices, as in most containers.
+    /// Returns nothing and skips the test if the machine has no loop devices, as in most containers.
     pub fn mount(path: &Path) -> Option<Self> {
-        fs::metadata("/dev/loop-control").ok()?;
+        if !Path::new("/dev/loop-control").exists() {
+            skip("this machine has no loop devices");
+            return None;
+        }
         fs::create_dir_all(path).unwrap();
-        let backing = SmallFileSystem::mount(&path.with_extension("image"), "64m");
+        let backing = SmallFileSystem::mount(&path.with_extension("image"), "64m")?;
         let image = backing.0.join("ext4");
         run_as_root(&["/usr/sbin/mkfs.ext4", "-qb4096", utf8(&image), "48M"]);
         // The journal and the inodes stay writable: only free blocks become holes again.
@@ -197,16 +205,18 @@ impl Drop for FailingDisk {
     }
 }
 
-/// Runs a command as root, with sudo if necessary.
+#[track_caller]
 fn run_as_root(words: &[&str]) {
+    assert!(succeeds_as_root(words), "{words:?} failed");
+}
+
+/// Runs a command as root, with sudo if necessary.
+fn succeeds_as_root(words: &[&str]) -> bool {
     let is_root = fs::metadata("/proc/self").unwrap().uid() == 0;
     let words = match is_root {
         true => words.to_vec(),
         false => [&["sudo", "-n"], words].concat(),
     };
-    let status = Command::new(words[0]).args(&words[1..]).status().unwrap();
-    assert!(
-        status.success(),
-        "{words:?} failed: this test must run as root or with sudo"
-    );
+    let status = Command::new(words[0]).args(&words[1..]).status();
+    status.is_ok_and(|it| it.success())
 }

@@ -625,7 +625,9 @@ fn a_full_disk_rejects_records_until_there_is_room() {
     // Apache Kafka takes the directory offline, and shuts down if it was the last one.
     skip_unless_barnabas!();
     let mut broker = Broker::prepare(&[("log.index.size.max.bytes", "4096")]);
-    let small = SmallFileSystem::mount(&broker.log_dir(), "16m");
+    let Some(small) = SmallFileSystem::mount(&broker.log_dir(), "16m") else {
+        return;
+    };
     broker.restart();
     let mut client = Connection::open(&broker);
     let options = [("segment.bytes", "1048576"), ("file.delete.delay.ms", "0")];
@@ -673,7 +675,9 @@ fn a_new_partition_is_created_in_a_log_directory_with_free_space() {
     // Apache Kafka takes the full directory offline.
     skip_unless_barnabas!();
     let mut broker = prepare_with_two_log_dirs(&[]);
-    let small = SmallFileSystem::mount(&other_dir(&broker), "1m");
+    let Some(small) = SmallFileSystem::mount(&other_dir(&broker), "1m") else {
+        return;
+    };
     broker.restart();
     let filling = other_dir(&broker).join("filling");
     let mut file = fs::File::create(&filling).unwrap();
