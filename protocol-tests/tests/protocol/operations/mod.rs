@@ -2,6 +2,7 @@
 
 mod broker_starts_and_stops;
 mod data_of_earlier_releases_is_readable;
+mod every_test_file_is_compiled;
 mod mistakes_and_failures_are_handled_clearly;
 mod scripts_and_linters_work;
 mod wrong_options_do_no_harm;
