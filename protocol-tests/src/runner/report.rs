@@ -36,7 +36,9 @@ impl TestResult {
     /// Prints one line, and then the output of a failed test or the notes of another one.
     pub(super) fn print(&self) {
         println!("{:7} {} {}", self.outcome.word(), self.times(), self.name);
-        let is_shown = |line: &&str| self.has_failed() || line.starts_with("note: ");
+        // In the other programs, such lines come from expected panics and from tests of the notes.
+        let has_notes = self.name.starts_with("protocol::");
+        let is_shown = |line: &&str| self.has_failed() || has_notes && line.starts_with("note: ");
         for line in self.output.lines().filter(is_shown) {
             println!("    {line}");
         }
