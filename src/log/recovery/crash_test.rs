@@ -128,6 +128,27 @@ fn a_damaged_batch_ends_the_log() {
 }
 
 #[test]
+fn truncated_batches_do_not_come_back_after_a_power_loss() {
+    let dir = TempDir::new();
+    let mut log = open_crashed(dir.path(), LogConfig::default());
+    for _ in 0..3 {
+        append(&mut log, &batch(2, 30));
+    }
+    drop(log);
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    let mut log = open_crashed(dir.path(), LogConfig::default());
+    log.truncate_to(2, NOW).unwrap();
+    drop(log);
+    let journal = sim_disk::stop_recording();
+    // Changes that were not synced are lost.
+    let crashed = journal.crash_before(journal.len(), &mut |_| 0);
+    let after = TempDir::new();
+    crashed.restore(dir.path(), after.path()).unwrap();
+    let log = open_crashed(after.path(), LogConfig::default());
+    assert_eq!(log.log_end_offset(), 2);
+}
+
+#[test]
 fn a_truncation_that_a_crash_reverted_hides_no_later_records() {
     let dir = TempDir::new();
     let mut log = open_crashed(dir.path(), LogConfig::default());
