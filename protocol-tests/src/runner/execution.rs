@@ -19,7 +19,7 @@ use crate::installation::RUN_DIRECTORY;
 use crate::skip;
 
 /// A test that runs for this long counts as blocked, and fails.
-const TIME_LIMIT: Duration = Duration::from_secs(15 * 60);
+const TIME_LIMIT: Duration = Duration::from_secs(10 * 60);
 
 /// The unit of the times in `/proc`.
 const CLOCK_TICK: Duration = Duration::from_millis(10);
