@@ -119,6 +119,12 @@ fn scripts_accept_their_documented_options() {
         ("storage recovery none", 1, "invalid digit"),
         ("storage cold none", 1, "invalid digit"),
         ("test --help", 0, "scripts/test quick"),
+        ("test protocol --help", 0, "scripts/test quick"),
+        ("test protocol a -- --nocapture", 0, "--test protocol a --"),
+        ("test a -- --nocapture", 0, "--no-fail-fast a --"),
+        ("test a protocol", 2, "would select all"),
+        ("test protocol ", 2, "a name is empty"),
+        ("test quick a", 2, "no further arguments"),
         ("test --test some_test", 0, "3 passed, 0 failed"),
         ("kafka-tool --help", 0, "BOOTSTRAP_SERVER="),
     ] {
