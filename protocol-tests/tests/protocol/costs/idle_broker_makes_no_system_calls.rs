@@ -14,7 +14,8 @@ const PARTITIONS: i32 = 1000;
 /// The time to count system calls, long enough for five heartbeats.
 const WATCHED: Duration = Duration::from_millis(10_500);
 
-fn system_calls_while_idle(broker: &Broker) -> u64 {
+/// Returns the number of calls, and whether a thread has started or ended.
+fn system_calls_while_idle(broker: &Broker) -> (u64, bool) {
     let pid = broker.process().pid();
     let (counts, ()) = count_system_calls(pid, broker.directory(), || {
         pause(WATCHED);
@@ -22,7 +23,8 @@ fn system_calls_while_idle(broker: &Broker) -> u64 {
     })
     .unwrap();
     println!("{counts:?}");
-    counts.values().sum()
+    // Rust sets the signal stack of a thread at its start and at its end.
+    (counts.values().sum(), counts.contains_key("sigaltstack"))
 }
 
 #[test]
@@ -46,8 +48,8 @@ fn idle_partitions_and_connections_cause_no_system_calls() {
             connection
         })
         .collect();
-    // Background work follows the start and the creation of topics.
-    pause(WATCHED);
+    // Background work follows the start and the creation of topics, and its threads end ten seconds later.
+    pause(2 * WATCHED);
     let count = || {
         let start = Instant::now();
         let counts = thread::scope(|scope| {
@@ -55,14 +57,15 @@ fn idle_partitions_and_connections_cause_no_system_calls() {
             counts.map(|count| count.join().unwrap())
         });
         // One more heartbeat may fall into the measured time, which takes four or five calls.
-        let [of_empty, of_full] = counts;
+        let [(of_empty, _), (of_full, _)] = counts;
         assert!(of_empty > 0);
         let is_quiet = of_full * 10 <= of_empty * 11 + 50 && of_empty < 60;
         let is_prolonged = start.elapsed() > WATCHED + Duration::from_millis(500);
-        assert!(is_quiet || is_prolonged, "{counts:?}");
+        let is_settling = counts.iter().any(|(_, threads_changed)| *threads_changed);
+        assert!(is_quiet || is_prolonged || is_settling, "{counts:?}");
         is_quiet
     };
-    // Only a count that a stall has prolonged is repeated.
+    // A count is repeated only if a stall has prolonged it, or has delayed the work after the start.
     assert!((0..4).any(|_| count()));
     for connection in &mut idle {
         connection.check_api_versions();
