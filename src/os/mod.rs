@@ -9,6 +9,7 @@ pub(crate) mod disk;
 pub(crate) mod job_thread;
 pub(crate) mod limits;
 pub(crate) mod log_levels;
+pub(crate) mod log_limit;
 pub(crate) mod net;
 pub(crate) mod page_cache;
 pub(crate) mod random;
