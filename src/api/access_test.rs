@@ -110,6 +110,8 @@ impl Authorizer for Rules {
             Resource::Group(id) => format!("group {id}"),
             Resource::Cluster => "cluster".into(),
             Resource::TransactionalId(id) => format!("transactional id {id}"),
+            Resource::DelegationToken(id) => format!("delegation token {id}"),
+            Resource::User(principal) => format!("user {principal}"),
         };
         let question = format!("{} {resource}", operation.name());
         let is_allowed = self.allowed.contains(&&*question);

@@ -16,6 +16,8 @@ pub(crate) enum Operation {
     DescribeConfigs = 10,
     AlterConfigs = 11,
     IdempotentWrite = 12,
+    CreateTokens = 13,
+    DescribeTokens = 14,
     TwoPhaseCommit = 15,
 }
 
@@ -33,6 +35,8 @@ impl Operation {
             Self::DescribeConfigs => "DESCRIBE_CONFIGS",
             Self::AlterConfigs => "ALTER_CONFIGS",
             Self::IdempotentWrite => "IDEMPOTENT_WRITE",
+            Self::CreateTokens => "CREATE_TOKENS",
+            Self::DescribeTokens => "DESCRIBE_TOKENS",
             Self::TwoPhaseCommit => "TWO_PHASE_COMMIT",
         }
     }
@@ -53,6 +57,10 @@ pub(crate) enum Resource<'a> {
     Group(&'a str),
     Cluster,
     TransactionalId(&'a str),
+    /// A delegation token, by its id.
+    DelegationToken(&'a str),
+    /// The owner of delegation tokens, by its principal, such as `User:alice`.
+    User(&'a str),
 }
 
 impl Resource<'_> {
@@ -90,6 +98,8 @@ impl Resource<'_> {
                 Operation::Write,
                 Operation::TwoPhaseCommit,
             ],
+            Self::DelegationToken(_) => &[Operation::Describe],
+            Self::User(_) => &[Operation::CreateTokens, Operation::DescribeTokens],
         }
     }
 
@@ -100,6 +110,9 @@ impl Resource<'_> {
             Self::Group(_) => ErrorCode::GroupAuthorizationFailed,
             Self::Cluster => ErrorCode::ClusterAuthorizationFailed,
             Self::TransactionalId(_) => ErrorCode::TransactionalIdAuthorizationFailed,
+            Self::DelegationToken(_) | Self::User(_) => {
+                ErrorCode::DelegationTokenAuthorizationFailed
+            }
         }
     }
 }
