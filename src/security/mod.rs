@@ -8,10 +8,13 @@
 //! - `scram`: the credentials of SCRAM.
 //! - `tls`: keys, certificates and the settings of TLS.
 //! - `config_providers`: the values of placeholders in options.
+//! - `fuzz`: tests only: the loop and the mutations of fuzz tests.
 
 pub(crate) mod acl;
 pub(crate) mod authorizer;
 pub(crate) mod config_providers;
+#[cfg(test)]
+pub(crate) mod fuzz;
 pub(crate) mod principal;
 pub(crate) mod quota;
 pub(crate) mod scram;

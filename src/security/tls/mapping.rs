@@ -241,6 +241,7 @@ fn expand(template: &str, found: &Captures<'_>, text: &mut String) -> Option<()>
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::security::fuzz;
 
     fn map(rules: &str, name: &str) -> Result<String, NoMatchingRule> {
         MappingRules::parse(rules).unwrap().apply(name)
@@ -316,5 +317,48 @@ mod tests {
             };
             assert_eq!(ours, (result, value.to_owned()), "{line}");
         }
+    }
+
+    #[test]
+    fn fuzz_rules_and_names() {
+        const WORDS: &[&str] = &[
+            ",",
+            "=",
+            "\\",
+            "/",
+            "$1",
+            "$9",
+            "(",
+            ")",
+            "[",
+            "]",
+            "*",
+            "?",
+            "|",
+            "-",
+            "^",
+            "é",
+            "CN=",
+            "RULE:",
+            "DEFAULT",
+            r"\Q",
+            r"\E",
+            r"\w",
+            r"\p{Alnum}",
+            "&&",
+        ];
+        let lines = include_str!("testdata/mapping-rules.tsv").lines();
+        let samples: Vec<Vec<&str>> = lines.map(|line| line.split('\t').collect()).collect();
+        fuzz::run(3000, |rng| {
+            let sample = fuzz::pick(rng, &samples);
+            // Operators write rules and clients choose names, so a case mutates one of the two.
+            let (rules, name) = match rng.chance_one_in(2) {
+                true => (fuzz::mutate_text(rng, sample[0], WORDS), sample[1].into()),
+                false => (sample[0].into(), fuzz::mutate_text(rng, sample[1], WORDS)),
+            };
+            if let Ok(rules) = MappingRules::parse(&rules) {
+                let _ = rules.apply(&name);
+            }
+        });
     }
 }

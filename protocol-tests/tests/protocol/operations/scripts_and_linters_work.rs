@@ -36,7 +36,7 @@ impl ScriptsCopy {
         // This replacement for cargo prints its arguments and the variables set for tests.
         copy.write_executable(
             "bin/cargo",
-            "#!/bin/sh\necho \"cargo $*\"\nenv | grep -E '^(BARNABAS_CRASH|BARNABAS_CLUSTER|PROTOCOL_TESTS)_'\n\
+            "#!/bin/sh\necho \"cargo $*\"\nenv | grep -E '^(BARNABAS_(CRASH|CLUSTER|FUZZ)|PROTOCOL_TESTS)_'\n\
              [ \"$1\" != test ] || echo 'test result: ok. 3 passed; 0 failed'\n",
         );
         let built = copy.directory.path().join("target/dist");
@@ -106,6 +106,10 @@ fn scripts_accept_their_documented_options() {
         ("crash-seeds 500 20000", 0, "BARNABAS_CRASH_SEEDS=500"),
         ("crash-seeds 500 20000", 0, "BARNABAS_CRASH_FIRST=20000"),
         ("first-message --help", 0, "--timeline"),
+        ("fuzz --help", 0, "scripts/fuzz 60"),
+        ("fuzz 60", 0, "BARNABAS_FUZZ_SECONDS=60"),
+        ("fuzz 60", 0, "BARNABAS_FUZZ_SEED="),
+        ("fuzz long", 2, "a number of seconds"),
         ("group-scale --help", 0, "--brokers"),
         (
             "group-scale --members 5 --partitions 5 --session-ms 6000 --protocols eager --brokers nobody",
