@@ -11,7 +11,9 @@ use bytes::Bytes;
 use crate::base::{
     DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, ProducerId, TopicId, Uuid, varint,
 };
-use crate::protocol::codec::{self, Field, Malformed, RawTaggedFields, Reader, Writer, message};
+use crate::protocol::codec::{
+    self, Field, Malformed, RawTaggedFields, Reader, SecretBytes, Writer, message,
+};
 
 use super::version::{METADATA_VERSION, MetadataVersion};
 
@@ -293,8 +295,8 @@ message! {
         name: String,
         mechanism: i8,
         salt: Bytes,
-        stored_key: Bytes,
-        server_key: Bytes,
+        stored_key: SecretBytes,
+        server_key: SecretBytes,
         iterations: i32,
     }
 

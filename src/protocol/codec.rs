@@ -7,6 +7,8 @@
 //! the input can fill. Callers handle the frame around a message and check its version.
 
 use std::borrow::Cow;
+use std::fmt;
+use std::ops::Deref;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
@@ -364,6 +366,52 @@ impl Field for Bytes {
     fn write(&self, writer: &mut Writer<'_>) {
         writer.length(Some(self.len()), LengthWidth::Int);
         writer.out.extend_from_slice(self);
+    }
+}
+
+/// Bytes that `Debug` does not show, such as a key. `==` is not for proofs: its time varies.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(crate) struct SecretBytes(Bytes);
+
+impl fmt::Debug for SecretBytes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("[hidden]")
+    }
+}
+
+impl Deref for SecretBytes {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl From<Bytes> for SecretBytes {
+    fn from(bytes: Bytes) -> Self {
+        Self(bytes)
+    }
+}
+
+impl From<Vec<u8>> for SecretBytes {
+    fn from(bytes: Vec<u8>) -> Self {
+        Self(bytes.into())
+    }
+}
+
+impl From<SecretBytes> for Bytes {
+    fn from(secret: SecretBytes) -> Self {
+        secret.0
+    }
+}
+
+impl Field for SecretBytes {
+    fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        Bytes::read(reader).map(Self)
+    }
+
+    fn write(&self, writer: &mut Writer<'_>) {
+        self.0.write(writer);
     }
 }
 
