@@ -77,10 +77,11 @@ pub(super) async fn open(
 fn decode_principal(mut bytes: Bytes) -> Option<Principal> {
     let version = bytes.try_get_i16().ok()?;
     let data: DefaultPrincipalData = request::decode(&bytes, version).ok()?;
-    Some(Principal::new(
-        data._type.to_string(),
-        data.name.to_string(),
-    ))
+    let principal = Principal::new(data._type.to_string(), data.name.to_string());
+    Some(match data.token_authenticated {
+        true => principal.authenticated_by_token(),
+        false => principal,
+    })
 }
 
 fn decode_host(bytes: &[u8]) -> Option<IpAddr> {

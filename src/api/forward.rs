@@ -120,10 +120,28 @@ impl RequestContext {
 
 /// Encodes a principal after the version of its format (DefaultKafkaPrincipalBuilder.serialize).
 fn encode_principal(principal: &Principal) -> Option<Bytes> {
-    let mut data = DefaultPrincipalData::default().with_name(to_str_bytes(principal.name()));
+    let mut data = DefaultPrincipalData::default()
+        .with_name(to_str_bytes(principal.name()))
+        .with_token_authenticated(principal.is_token_authenticated());
     data._type = to_str_bytes(principal.kind());
     let mut bytes = BytesMut::new();
     bytes.put_i16(0);
     data.encode(&mut bytes, 0).ok()?;
     Some(bytes.freeze())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_forwarded_principal_shows_a_login_with_a_token() {
+        let ann = Principal::user("ann".into());
+        assert_eq!(
+            encode_principal(&ann).unwrap(),
+            b"\0\0\x05User\x04ann\0\0"[..]
+        );
+        let holder = encode_principal(&ann.authenticated_by_token());
+        assert_eq!(holder.unwrap(), b"\0\0\x05User\x04ann\x01\0"[..]);
+    }
 }

@@ -2,17 +2,20 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::str::FromStr;
 
 /// The type of all principals that Kafka's own authentication creates.
 const USER_TYPE: &str = "User";
 
 /// An authenticated identity (org.apache.kafka.common.security.auth.KafkaPrincipal).
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug)]
 pub(crate) struct Principal {
     /// The type, which is `User` unless a custom authorizer uses others.
     kind: Cow<'static, str>,
     name: Cow<'static, str>,
+    /// How the client has logged in. It is no part of the identity, so comparisons ignore it.
+    is_token_authenticated: bool,
 }
 
 impl Principal {
@@ -20,12 +23,14 @@ impl Principal {
     pub(crate) const ANONYMOUS: Self = Self {
         kind: Cow::Borrowed(USER_TYPE),
         name: Cow::Borrowed("ANONYMOUS"),
+        is_token_authenticated: false,
     };
 
     pub(crate) fn new(kind: String, name: String) -> Self {
         Self {
             kind: kind.into(),
             name: name.into(),
+            is_token_authenticated: false,
         }
     }
 
@@ -42,7 +47,41 @@ impl Principal {
         Self {
             kind: Cow::Borrowed(USER_TYPE),
             name: Cow::Owned(name),
+            is_token_authenticated: false,
         }
+    }
+
+    /// Whether the type is `User`.
+    pub(crate) fn is_user(&self) -> bool {
+        self.kind == USER_TYPE
+    }
+
+    /// Marks the principal of a client that has logged in with a delegation token.
+    pub(crate) fn authenticated_by_token(self) -> Self {
+        Self {
+            is_token_authenticated: true,
+            ..self
+        }
+    }
+
+    /// Whether the client has logged in with a delegation token.
+    pub(crate) fn is_token_authenticated(&self) -> bool {
+        self.is_token_authenticated
+    }
+}
+
+impl PartialEq for Principal {
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name && self.kind == other.kind
+    }
+}
+
+impl Eq for Principal {}
+
+impl Hash for Principal {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.kind.hash(state);
+        self.name.hash(state);
     }
 }
 
@@ -68,6 +107,7 @@ impl FromStr for Principal {
         Ok(Self {
             kind: Cow::Owned(kind.to_owned()),
             name: Cow::Owned(name.to_owned()),
+            is_token_authenticated: false,
         })
     }
 }
@@ -86,6 +126,14 @@ mod tests {
             assert_eq!(parsed.to_string(), text);
         }
         assert_ne!("user:ANONYMOUS".parse(), Ok(Principal::ANONYMOUS));
+    }
+
+    #[test]
+    fn a_login_with_a_token_has_the_identity_of_its_owner() {
+        let owner = Principal::user("ann".into());
+        let holder = owner.clone().authenticated_by_token();
+        assert!(holder.is_token_authenticated() && !owner.is_token_authenticated());
+        assert!(std::collections::HashSet::from([owner]).contains(&holder));
     }
 
     #[test]
