@@ -58,16 +58,16 @@ use crate::coordinator::testkit::{NODE_ID, TestGroupNode, new_topic_records, top
 use crate::coordinator::txn::requests::InitProducer;
 use crate::machine::{Now, driver};
 use crate::metadata::image::features::GROUP_VERSION;
-use crate::metadata::record::FeatureLevelRecord;
 use crate::metadata::record::tests::decode_hex;
+use crate::metadata::record::{DelegationTokenRecord, FeatureLevelRecord};
 use crate::net::{EncodedReply, Service};
 use crate::os::clock;
 use crate::os::disk::{Disk, TempDir};
 use crate::os::tasks::Tasks;
 use crate::protocol::chunk::Chunk;
 use crate::protocol::error::ErrorCode::{
-    self, ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed,
-    TransactionalIdAuthorizationFailed,
+    self, ClusterAuthorizationFailed, DelegationTokenAuthorizationFailed, GroupAuthorizationFailed,
+    TopicAuthorizationFailed, TransactionalIdAuthorizationFailed,
 };
 use crate::protocol::voter::VoterMessageRequest;
 use crate::quorum::{self, PublishedImage, Quorum};
@@ -85,6 +85,8 @@ const ASK_NOTHING: &[(&str, &str)] = &[
         "clients send it before they authenticate",
     ),
     ("SaslAuthenticateRequest", "clients send it to authenticate"),
+    ("RenewDelegationTokenRequest", "a token names its renewers"),
+    ("ExpireDelegationTokenRequest", "a token names its renewers"),
 ];
 
 /// An authorizer that allows only what it lists, and notes what it is asked.
@@ -123,7 +125,7 @@ impl Authorizer for Rules {
     }
 }
 
-/// A broker with the topics `t` and `u`, and its controller.
+/// A broker with the topics `t` and `u` and the delegation token `k` of another user, and its controller.
 struct TestBroker {
     rules: Arc<Rules>,
     dispatcher: ApiDispatcher,
@@ -143,12 +145,18 @@ impl TestBroker {
     }
 
     async fn with(rules: Option<Arc<Rules>>, quotas: Option<Arc<dyn Quotas>>) -> Self {
-        let mut node = TestGroupNode::start(&[]);
+        let mut node = TestGroupNode::start(&[("delegation.token.secret.key", "secret")]);
         let level = FeatureLevelRecord {
             name: GROUP_VERSION.into(),
             feature_level: 1,
         };
-        let mut records = vec![level.into()];
+        let token = DelegationTokenRecord {
+            owner: "User:bob".into(),
+            requester: "User:eve".into(),
+            token_id: "k".into(),
+            ..Default::default()
+        };
+        let mut records = vec![level.into(), token.into()];
         records.extend(new_topic_records("t", id_of_t(), 1));
         records.extend(new_topic_records("u", topic_id(2), 1));
         records.extend(new_topic_records("__transaction_state", topic_id(3), 1));
@@ -218,7 +226,8 @@ impl TestBroker {
             dispatcher: ApiDispatcher::Broker(Arc::new(services)),
             controller: ApiDispatcher::Controller(controller),
             session: Arc::new(Session {
-                listener: "PLAINTEXT".into(),
+                // Requests for delegation tokens need a listener with authentication.
+                listener: "SASL_PLAINTEXT".into(),
                 kind: ListenerKind::Broker,
                 peer: address,
                 local: address,
@@ -496,6 +505,12 @@ fn cases() -> impl IntoIterator<Item = Case> {
             .with_timeout_ms(1)
             .with_topics(vec![CreatePartitionsTopic::default().with_name(topic())]);
             ["ALTER topic t"] => [TopicAuthorizationFailed];
+        CreateDelegationTokenRequest: CreateDelegationTokenRequest::default()
+            .with_owner_principal_type(Some(text("User")))
+            .with_owner_principal_name(Some(text("bob")));
+            ["CREATE_TOKENS user User:bob"] => [DelegationTokenAuthorizationFailed];
+        DescribeDelegationTokenRequest: DescribeDelegationTokenRequest::default().with_owners(None);
+            ["DESCRIBE delegation token k", "DESCRIBE_TOKENS user User:bob"] => [];
         DeleteGroupsRequest: DeleteGroupsRequest::default().with_groups_names(vec![group()]);
             ["DELETE group g"] => [GroupAuthorizationFailed];
         ElectLeadersRequest: ElectLeadersRequest::default().with_timeout_ms(1);
@@ -524,6 +539,9 @@ fn cases() -> impl IntoIterator<Item = Case> {
             ["DESCRIBE_CONFIGS cluster"] => [ClusterAuthorizationFailed];
         DescribeUserScramCredentialsRequest: DescribeUserScramCredentialsRequest::default();
             ["DESCRIBE cluster"] => [ClusterAuthorizationFailed];
+        AlterUserScramCredentialsRequest: AlterUserScramCredentialsRequest::default()
+            .with_deletions(vec![Default::default()]);
+            ["ALTER cluster"] => [ClusterAuthorizationFailed];
         DescribeQuorumRequest: DescribeQuorumRequest::default();
             ["DESCRIBE cluster"] => [ClusterAuthorizationFailed];
         UpdateFeaturesRequest: UpdateFeaturesRequest::default();
@@ -641,6 +659,7 @@ async fn the_listed_permissions_suffice() {
         GroupAuthorizationFailed,
         ClusterAuthorizationFailed,
         TransactionalIdAuthorizationFailed,
+        DelegationTokenAuthorizationFailed,
     ];
     for case in cases() {
         let api = find_api(APIS, case.key).unwrap();
@@ -771,6 +790,52 @@ async fn transactional_ids_need_a_permission() {
     assert_eq!(broker.send(&find).await.coordinators[0].error_code, refused);
     let asked = ["WRITE transactional id x", "DESCRIBE transactional id x"];
     assert_eq!(broker.take_questions(), asked);
+}
+
+#[tokio::test]
+async fn the_token_of_another_user_is_shown_with_either_permission() {
+    for (allowed, shown) in [
+        ("DESCRIBE delegation token k", 1),
+        ("DESCRIBE_TOKENS user User:bob", 1),
+        ("DESCRIBE_TOKENS user User:eve", 0),
+        ("CREATE_TOKENS user User:bob", 0),
+    ] {
+        let broker = TestBroker::new(&[allowed]).await;
+        let all = DescribeDelegationTokenRequest::default().with_owners(None);
+        assert_eq!(broker.send(&all).await.tokens.len(), shown, "{allowed}");
+    }
+}
+
+#[tokio::test]
+async fn an_own_token_needs_no_permission() {
+    let broker = TestBroker::new(&[]).await;
+    let own = CreateDelegationTokenRequest::default()
+        .with_owner_principal_type(Some(text("User")))
+        .with_owner_principal_name(Some(text("ANONYMOUS")));
+    let code = broker.send(&own).await.error_code;
+    assert_ne!(code, DelegationTokenAuthorizationFailed.code());
+    assert!(broker.take_questions().is_empty());
+}
+
+#[tokio::test]
+async fn a_client_that_has_logged_in_with_a_token_cannot_manage_tokens() {
+    let mut broker = TestBroker::with(None, None).await;
+    Arc::make_mut(&mut broker.session).principal = Principal::ANONYMOUS.authenticated_by_token();
+    let create = broker.send(&CreateDelegationTokenRequest::default()).await;
+    let renew = broker.send(&RenewDelegationTokenRequest::default()).await;
+    let expire = broker.send(&ExpireDelegationTokenRequest::default()).await;
+    let describe = broker
+        .send(&DescribeDelegationTokenRequest::default())
+        .await;
+    assert_eq!(
+        [
+            create.error_code,
+            renew.error_code,
+            expire.error_code,
+            describe.error_code
+        ],
+        [ErrorCode::DelegationTokenRequestNotAllowed.code(); 4]
+    );
 }
 
 /// The numbers are those of Kafka 4.1 without an authorizer.

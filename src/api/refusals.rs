@@ -4,9 +4,10 @@ use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AllocateProducerIdsRequest, AlterPartitionRequest, ApiVersionsRequest,
     AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest,
     ConsumerGroupHeartbeatRequest, ControllerRegistrationRequest, DescribeAclsRequest,
-    DescribeClusterRequest, EndTxnRequest, EnvelopeRequest, FetchSnapshotRequest, HeartbeatRequest,
-    LeaveGroupRequest, ListConfigResourcesRequest, ListGroupsRequest, ListTransactionsRequest,
-    OffsetDeleteRequest, SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest,
+    DescribeClusterRequest, DescribeDelegationTokenRequest, EndTxnRequest, EnvelopeRequest,
+    ExpireDelegationTokenRequest, FetchSnapshotRequest, HeartbeatRequest, LeaveGroupRequest,
+    ListConfigResourcesRequest, ListGroupsRequest, ListTransactionsRequest, OffsetDeleteRequest,
+    RenewDelegationTokenRequest, SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest,
     UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
 use kafka_protocol::protocol::Request;
@@ -41,8 +42,10 @@ refusals! {
     ControllerRegistrationRequest with error_message;
     DescribeAclsRequest with error_message;
     DescribeClusterRequest with error_message;
+    DescribeDelegationTokenRequest;
     EndTxnRequest;
     EnvelopeRequest;
+    ExpireDelegationTokenRequest;
     FetchSnapshotRequest;
     HeartbeatRequest;
     LeaveGroupRequest;
@@ -50,6 +53,7 @@ refusals! {
     ListGroupsRequest;
     ListTransactionsRequest;
     OffsetDeleteRequest;
+    RenewDelegationTokenRequest;
     SaslAuthenticateRequest with error_message;
     SaslHandshakeRequest;
     SyncGroupRequest;

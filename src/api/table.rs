@@ -5,22 +5,24 @@ use std::sync::Arc;
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AllocateProducerIdsRequest,
     AlterConfigsRequest, AlterPartitionReassignmentsRequest, AlterPartitionRequest,
-    AlterReplicaLogDirsRequest, ApiVersionsRequest, ApiVersionsResponse,
-    AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest,
-    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, ControllerRegistrationRequest,
-    CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest,
-    DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest,
-    DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest,
+    AlterReplicaLogDirsRequest, AlterUserScramCredentialsRequest, ApiVersionsRequest,
+    ApiVersionsResponse, AssignReplicasToDirsRequest, BrokerHeartbeatRequest,
+    BrokerRegistrationRequest, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest,
+    ControllerRegistrationRequest, CreateAclsRequest, CreateDelegationTokenRequest,
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest,
+    DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest, DescribeClientQuotasRequest,
+    DescribeClusterRequest, DescribeConfigsRequest, DescribeDelegationTokenRequest,
     DescribeGroupsRequest, DescribeLogDirsRequest, DescribeProducersRequest, DescribeQuorumRequest,
     DescribeTopicPartitionsRequest, DescribeTransactionsRequest,
     DescribeUserScramCredentialsRequest, ElectLeadersRequest, EndTxnRequest, EnvelopeRequest,
-    EnvelopeResponse, FetchRequest, FetchSnapshotRequest, FindCoordinatorRequest, HeartbeatRequest,
-    IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest,
-    ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest,
-    ListPartitionReassignmentsRequest, ListTransactionsRequest, MetadataRequest,
-    OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
-    ProduceRequest, SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest,
-    TxnOffsetCommitRequest, UnregisterBrokerRequest, UpdateFeaturesRequest, WriteTxnMarkersRequest,
+    EnvelopeResponse, ExpireDelegationTokenRequest, FetchRequest, FetchSnapshotRequest,
+    FindCoordinatorRequest, HeartbeatRequest, IncrementalAlterConfigsRequest,
+    InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest, ListConfigResourcesRequest,
+    ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest,
+    ListTransactionsRequest, MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest,
+    OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest, RenewDelegationTokenRequest,
+    SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest, TxnOffsetCommitRequest,
+    UnregisterBrokerRequest, UpdateFeaturesRequest, WriteTxnMarkersRequest,
 };
 use kafka_protocol::protocol::HeaderVersion;
 
@@ -141,6 +143,10 @@ apis! {
     DescribeLogDirsRequest              35 [1..=4]                 Broker; admin::log_dirs::describe;
     SaslAuthenticateRequest             36 [0..=2]                 Both; security::sasl::authenticate;
     CreatePartitionsRequest             37 [0..=3]                 Forwarded; forward::forward_timed::<CreatePartitionsRequest>, admin::topics::create_partitions;
+    CreateDelegationTokenRequest        38 [1..=3]                  Forwarded; security::tokens::forward_create, security::tokens::create;
+    RenewDelegationTokenRequest         39 [1..=2]                  Forwarded; security::tokens::forward_renew, security::tokens::renew;
+    ExpireDelegationTokenRequest        40 [1..=2]                  Forwarded; security::tokens::forward_expire, security::tokens::expire;
+    DescribeDelegationTokenRequest      41 [1..=3]                  Both; security::tokens::describe;
     DeleteGroupsRequest                 42 [0..=2]                 Broker; groups::classic::delete;
     ElectLeadersRequest                 43 [0..=2]                 Forwarded; admin::elections::elect;
     IncrementalAlterConfigsRequest      44 [0..=1]                 Forwarded; admin::config_changes::forward_incremental_alter, admin::config_changes::incremental_alter;
@@ -149,6 +155,7 @@ apis! {
     OffsetDeleteRequest                 47 [0..=0]                 Broker; groups::offsets::delete;
     DescribeClientQuotasRequest         48 [0..=1]                 Broker; security::client_quotas::describe;
     DescribeUserScramCredentialsRequest 50 [0..=0]                 Both; security::scram::describe;
+    AlterUserScramCredentialsRequest    51 [0..=0]                  Forwarded; security::scram::alter;
     DescribeQuorumRequest               55 [0..=2]                 Forwarded; cluster::quorum::forward_describe_quorum, cluster::quorum::describe_quorum;
     AlterPartitionRequest               56 [2..=3]                 Controller; cluster::replica_changes::alter_partition;
     UpdateFeaturesRequest               57 [0..=2]                 Forwarded; cluster::quorum::update_features;

@@ -22,6 +22,8 @@
 //! - `config_rules`: the interface that validates them.
 //! - `features`: changes of feature levels.
 //! - `producer_ids`: blocks of producer ids.
+//! - `scram`: the SCRAM credentials of users.
+//! - `tokens`: delegation tokens.
 
 mod brokers;
 #[cfg(test)]
@@ -46,10 +48,16 @@ mod placement;
 mod producer_ids;
 mod reassign;
 pub(crate) mod requests;
+mod scram;
+#[cfg(test)]
+mod scram_test;
 mod sessions;
 pub(crate) mod state;
 #[cfg(test)]
 pub(crate) mod testkit;
+mod tokens;
+#[cfg(test)]
+mod tokens_test;
 mod topics;
 #[cfg(test)]
 mod topics_test;
@@ -84,9 +92,9 @@ impl Controller {
         settings: Arc<ControllerSettings>,
         now: Now,
     ) -> Self {
-        Self {
-            state: ControllerState::new(image, kraft_version, settings, now),
-        }
+        let mut state = ControllerState::new(image, kraft_version, settings, now);
+        state.load_tokens(now);
+        Self { state }
     }
 
     /// The metadata image, including changes that are not committed yet.
@@ -125,6 +133,12 @@ impl Controller {
             ),
             Event::AlterConfigs(e) => answer(state.alter_configs(&e), Answer::AlterConfigs),
             Event::UpdateFeatures(e) => answer(state.update_features(&e), Answer::UpdateFeatures),
+            Event::AlterCredentials(e) => {
+                answer(state.alter_credentials(&e), Answer::AlterCredentials)
+            }
+            Event::CreateToken(e) => answer(state.create_token(now, &e), Answer::CreateToken),
+            Event::RenewToken(e) => answer(state.renew_token(now, &e), Answer::RenewToken),
+            Event::ExpireToken(e) => answer(state.expire_token(now, &e), Answer::ExpireToken),
             Event::AlterPartition(e) => answer(state.alter_partition(&e), Answer::AlterPartition),
             Event::ElectLeaders(e) => answer(state.elect_leaders(&e), Answer::ElectLeaders),
             Event::AlterReassignments(e) => {
@@ -177,6 +191,7 @@ impl Machine for Controller {
             error!(%contradiction, ?record, "the controller created an invalid metadata record");
             debug_assert!(false, "{contradiction}");
         }
+        self.state.track_tokens(record);
     }
 
     fn next_deadline(&self) -> Option<Instant> {
@@ -189,6 +204,7 @@ impl Machine for Controller {
             Deadline::Session(broker) => self.state.fence_expired_broker(now, broker),
             Deadline::BalanceLeaders => self.state.balance_leaders(now),
             Deadline::UncleanElection => self.state.elect_unclean_leaders(now),
+            Deadline::TokenExpiry => self.state.remove_expired_tokens(now),
         });
         Outcome {
             records: self.state.limit_to_metadata_version(records),

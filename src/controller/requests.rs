@@ -1,5 +1,7 @@
 //! The requests that the controller handles, and their replies.
 
+use bytes::Bytes;
+
 use crate::base::{
     DirectoryId, LeaderEpoch, LockId, NodeId, PartitionEpoch, ProducerId, TopicId, Uuid,
 };
@@ -7,7 +9,9 @@ pub(crate) use crate::config::alter::{ConfigChange, ConfigOp};
 use crate::machine::request::define_requests;
 use crate::metadata::image::configs::{DynamicOptions, Resource};
 use crate::metadata::record::{Endpoint, FeatureRange, Record};
+use crate::protocol::codec::SecretBytes;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::principal::Principal;
 
 define_requests! {
     RegisterBroker -> Result<BrokerEpoch, Refusal>;
@@ -22,6 +26,10 @@ define_requests! {
     IncrementalAlterConfigs -> Result<Vec<(Resource, Result<(), Refusal>)>, Refusal>;
     AlterConfigs -> Result<Vec<(Resource, Result<(), Refusal>)>, Refusal>;
     UpdateFeatures -> Result<(), Refusal>;
+    AlterCredentials -> Result<Vec<(String, Result<(), Refusal>)>, Refusal>;
+    CreateToken -> Result<Result<CreatedToken, ErrorCode>, Refusal>;
+    RenewToken -> Result<i64, Refusal>;
+    ExpireToken -> Result<i64, Refusal>;
     AlterPartition -> Result<PartitionResultsById<Result<PartitionState, ErrorCode>>, Refusal>;
     ElectLeaders -> Result<PartitionResultsByName<Result<(), Refusal>>, Refusal>;
     AlterReassignments -> Result<PartitionResultsByName<Result<(), Refusal>>, Refusal>;
@@ -230,6 +238,66 @@ pub(crate) enum UpgradeType {
     UnsafeDowngrade,
     /// The request contains an upgrade type that Kafka does not define.
     Unknown,
+}
+
+/// A request to change SCRAM credentials (AlterUserScramCredentials), with the deletions first.
+#[derive(Clone, Debug)]
+pub(crate) struct AlterCredentials {
+    pub(crate) changes: Vec<CredentialChange>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct CredentialChange {
+    pub(crate) user: String,
+    /// The number of the mechanism, which may be unknown.
+    pub(crate) mechanism: i8,
+    /// The new credential, or `None` to delete the existing one.
+    pub(crate) credential: Option<NewCredential>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct NewCredential {
+    pub(crate) iterations: i32,
+    pub(crate) salt: Bytes,
+    pub(crate) salted_password: SecretBytes,
+}
+
+/// A request for a delegation token (CreateDelegationToken).
+#[derive(Clone, Debug)]
+pub(crate) struct CreateToken {
+    pub(crate) owner: Principal,
+    pub(crate) requester: Principal,
+    pub(crate) renewers: Vec<Principal>,
+    /// Zero or less requests the longest lifetime.
+    pub(crate) max_lifetime_ms: i64,
+}
+
+/// A new delegation token. Its times are in milliseconds since 1970.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct CreatedToken {
+    pub(crate) token_id: String,
+    pub(crate) hmac: SecretBytes,
+    pub(crate) issue_ms: i64,
+    pub(crate) expiry_ms: i64,
+    pub(crate) max_ms: i64,
+}
+
+/// A request to keep a delegation token valid for a period from now (RenewDelegationToken).
+#[derive(Clone, Debug)]
+pub(crate) struct RenewToken {
+    pub(crate) principal: Principal,
+    pub(crate) hmac: SecretBytes,
+    /// Zero or less requests the longest period.
+    pub(crate) period_ms: i64,
+}
+
+/// A request to end a delegation token after a period from now (ExpireDelegationToken).
+#[derive(Clone, Debug)]
+pub(crate) struct ExpireToken {
+    pub(crate) principal: Principal,
+    pub(crate) hmac: SecretBytes,
+    /// Less than zero removes the token at once.
+    pub(crate) period_ms: i64,
 }
 
 /// A leader's request to change the ISR of partitions (AlterPartition).

@@ -32,6 +32,8 @@ pub(super) enum Deadline {
     BalanceLeaders,
     /// Partitions without a leader get one by unclean election where their topic allows it.
     UncleanElection,
+    /// Expired delegation tokens are removed. The timer runs only while there are tokens.
+    TokenExpiry,
 }
 
 /// The state of a broker from the controller's point of view (Kafka's BrokerControlState).

@@ -15,6 +15,7 @@ use crate::metadata::image::topics::Topic;
 use crate::metadata::record::{Record, RegisterControllerRecord};
 use crate::metadata::version::MetadataVersion;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::token::HmacIndex;
 
 /// The settings of a controller, fixed while it runs, and its sources of random values.
 pub(crate) struct ControllerSettings {
@@ -37,11 +38,22 @@ pub(crate) struct ControllerSettings {
     /// `auto.leader.rebalance.enable` is false.
     pub(crate) balance_interval: Option<Duration>,
     pub(crate) unclean_election_interval: Duration,
+    pub(crate) tokens: TokenSettings,
     pub(crate) config_rules: Box<dyn ConfigRules>,
-    /// Returns a random UUID that is valid as a topic id in Kafka.
+    /// Returns a random UUID that is valid as a topic id in Kafka. It must be unpredictable, because
+    /// delegation tokens get such ids.
     pub(crate) random_uuid: Box<dyn Fn() -> Uuid + Send + Sync>,
     /// Returns a random number that is less than its argument.
     pub(crate) random_below: Box<dyn Fn(u64) -> u64 + Send + Sync>,
+}
+
+/// The options `delegation.token.*`. The type has no `Debug`, because it contains the secret.
+pub(crate) struct TokenSettings {
+    /// `None` if tokens are disabled.
+    pub(crate) secret: Option<String>,
+    pub(crate) max_lifetime_ms: i64,
+    pub(crate) expiry_time_ms: i64,
+    pub(crate) expiry_check_interval: Duration,
 }
 
 /// The partition limit of a periodic election (MAX_ELECTIONS_PER_IMBALANCE in Kafka).
@@ -56,6 +68,8 @@ pub(super) struct ControllerState {
     pub(super) settings: Arc<ControllerSettings>,
     pub(super) sessions: BrokerSessions,
     pub(super) last_replicas: LastReplicas,
+    /// `None` if delegation tokens are disabled.
+    pub(super) token_hmacs: Option<HmacIndex>,
     /// The finalized level of kraft.version, which the image does not contain.
     pub(super) kraft_version: i16,
     pub(super) deferred_registrations: DeferredRegistrations,
@@ -120,6 +134,7 @@ impl ControllerState {
         }
         Self {
             last_replicas: LastReplicas::of(&image),
+            token_hmacs: settings.tokens.secret.as_deref().map(HmacIndex::new),
             image,
             settings,
             sessions,

@@ -25,7 +25,7 @@ use super::requests::{
     Heartbeat, HeartbeatReply, IncrementalAlterConfigs, NewIsr, NewTopic, PartitionState,
     Reassignment, RegisterBroker, ReplicaAssignment,
 };
-use super::state::ControllerSettings;
+use super::state::{ControllerSettings, TokenSettings};
 use super::{Controller, features};
 
 /// Accepts a few topic configs, with any value.
@@ -75,6 +75,12 @@ pub(crate) fn test_settings() -> Arc<ControllerSettings> {
         unclean_leader_election: false,
         balance_interval: Some(secs(300)),
         unclean_election_interval: secs(300),
+        tokens: TokenSettings {
+            secret: Some("the secret".to_owned()),
+            max_lifetime_ms: 7_000,
+            expiry_time_ms: 2_000,
+            expiry_check_interval: secs(60),
+        },
         config_rules: Box::new(TestConfigRules),
         random_uuid: Box::new(move || uuid(next.fetch_add(1, Ordering::Relaxed))),
         random_below: Box::new(|_| 0),
@@ -122,18 +128,25 @@ pub(super) fn node_ids<const N: usize>(ids: [i32; N]) -> Vec<NodeId> {
 
 /// Creates a cluster without brokers at the newest feature levels.
 pub(super) fn new_cluster() -> TestCluster {
-    cluster_with_features(bootstrap::default_feature_records())
+    cluster_with_settings(|_| {})
 }
 
 /// Creates a cluster without brokers at an older metadata.version.
 pub(super) fn cluster_at_metadata_version(metadata_version: i16) -> TestCluster {
     let levels = [(METADATA_VERSION, metadata_version)];
-    cluster_with_features(bootstrap::feature_records(&levels))
+    start_cluster(bootstrap::feature_records(&levels), test_settings())
 }
 
-fn cluster_with_features(features: Vec<Record>) -> TestCluster {
+/// Creates a cluster without brokers whose controller has other settings.
+pub(super) fn cluster_with_settings(change: impl FnOnce(&mut ControllerSettings)) -> TestCluster {
+    let mut settings = test_settings();
+    change(Arc::get_mut(&mut settings).unwrap());
+    start_cluster(bootstrap::default_feature_records(), settings)
+}
+
+fn start_cluster(features: Vec<Record>, settings: Arc<ControllerSettings>) -> TestCluster {
     let mut story =
-        Scenario::new(|now| Controller::new(MetadataImage::default(), 0, test_settings(), now));
+        Scenario::new(|now| Controller::new(MetadataImage::default(), 0, settings, now));
     story.appends(bootstrap::bootstrap_records(features, 1));
     let incarnations = Cell::new(0);
     TestCluster {

@@ -14,7 +14,7 @@ const CHANGES: [MetadataVersion; 8] = [
     MetadataVersion(8),
     MetadataVersion::SCRAM,
     MetadataVersion::TRANSACTIONS,
-    MetadataVersion(14),
+    MetadataVersion::DELEGATION_TOKENS,
     MetadataVersion::CONTROLLER_REGISTRATIONS,
     MetadataVersion::DIRECTORIES,
     MetadataVersion::ELIGIBLE_LEADER_REPLICAS,
@@ -31,6 +31,8 @@ impl MetadataVersion {
     pub(crate) const STEADY_LEADER_EPOCH: Self = Self(12);
     /// The first level with metadata transactions (3.6-IV1, KIP-868).
     pub(crate) const TRANSACTIONS: Self = Self(13);
+    /// The first level with delegation tokens (3.6-IV2).
+    pub(crate) const DELEGATION_TOKENS: Self = Self(14);
     /// The first level at which controllers are registered (3.7-IV0, KIP-919).
     pub(crate) const CONTROLLER_REGISTRATIONS: Self = Self(15);
     /// The first level with log directory ids in partition records (3.7-IV2, KIP-858).

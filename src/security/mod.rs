@@ -6,6 +6,7 @@
 //! - `authorizer`: decides whether a client may do something.
 //! - `quota`: decides how long a client is throttled.
 //! - `scram`: the credentials of SCRAM.
+//! - `token`: the HMACs of delegation tokens.
 //! - `tls`: keys, certificates and the settings of TLS.
 //! - `config_providers`: the values of placeholders in options.
 //! - `fuzz`: tests only: the loop and the mutations of fuzz tests.
@@ -20,3 +21,4 @@ pub(crate) mod quota;
 pub(crate) mod scram;
 pub(crate) mod session;
 pub(crate) mod tls;
+pub(crate) mod token;

@@ -14,6 +14,7 @@ use crate::config::options::Options;
 use crate::config::{BrokerConfig, SecurityProtocol};
 use crate::os::random;
 use crate::security::tls::outgoing::OutgoingTls;
+use crate::security::token;
 use crate::{controller, quorum};
 
 /// The settings of the quorum.
@@ -122,6 +123,14 @@ pub(super) fn controller_settings(node: &NodeParts) -> controller::state::Contro
             .auto_leader_rebalance_enable
             .then(|| duration_from_ms(balance_interval_ms)),
         unclean_election_interval: duration_from_ms(config.unclean_leader_election_interval_ms),
+        tokens: controller::state::TokenSettings {
+            secret: token::secret(config).map(|secret| secret.reveal().to_owned()),
+            max_lifetime_ms: config.delegation_token_max_lifetime_ms,
+            expiry_time_ms: config.delegation_token_expiry_time_ms,
+            expiry_check_interval: duration_from_ms(
+                config.delegation_token_expiry_check_interval_ms,
+            ),
+        },
         config_rules: Box::new(OptionRules {
             options: node.options.clone(),
         }),

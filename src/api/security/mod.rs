@@ -1,7 +1,8 @@
 //! The handlers for authentication, permissions and quotas.
 //!
 //! - `sasl`: the SASL exchange.
-//! - `scram`: describes SCRAM credentials.
+//! - `scram`: describes and changes SCRAM credentials.
+//! - `tokens`: creates, renews, expires and describes delegation tokens.
 //! - `acls`: describes, creates and deletes ACLs.
 //! - `client_quotas`: describes the quotas of clients.
 
@@ -9,3 +10,4 @@ pub(super) mod acls;
 pub(super) mod client_quotas;
 pub(super) mod sasl;
 pub(super) mod scram;
+pub(super) mod tokens;

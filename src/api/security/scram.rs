@@ -1,21 +1,25 @@
-//! DescribeUserScramCredentials: version 0 (KIP-554).
+//! DescribeUserScramCredentials, AlterUserScramCredentials: version 0 (KIP-554).
 //!
-//! Returns the mechanisms and iterations of the SCRAM credentials in the cluster metadata, but
-//! never keys or salts.
+//! A description has the mechanisms and iterations of the SCRAM credentials in the cluster metadata,
+//! but never keys or salts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use kafka_protocol::messages::describe_user_scram_credentials_response::{
     CredentialInfo, DescribeUserScramCredentialsResult,
 };
 use kafka_protocol::messages::{
+    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
 };
 
 use crate::api::context::NodeContext;
+use crate::api::controller::ControllerContext;
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::{error_message, specific_error_message, to_str_bytes};
+use crate::controller::requests::{AlterCredentials, CredentialChange, NewCredential};
 use crate::metadata::image::security::Scram;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::acl::{Operation, Resource};
@@ -98,6 +102,54 @@ fn user_result(
             .with_error_code(refusal.code.code())
             .with_error_message(error_message(&refusal)),
     }
+}
+
+impl Refuse for AlterUserScramCredentialsRequest {
+    type Response = AlterUserScramCredentialsResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> AlterUserScramCredentialsResponse {
+        let deleted = self.deletions.iter().map(|it| it.name.as_str());
+        let set = self.upsertions.iter().map(|it| it.name.as_str());
+        let users: BTreeSet<&str> = deleted.chain(set).collect();
+        let results = users.into_iter().map(|it| change_result(it, Some(refusal)));
+        AlterUserScramCredentialsResponse::default().with_results(results.collect())
+    }
+}
+
+/// Sets and deletes SCRAM credentials.
+pub(in crate::api) async fn alter(
+    ctx: ControllerContext,
+    request: Arc<AlterUserScramCredentialsRequest>,
+) -> Result<Reply<AlterUserScramCredentialsResponse>, Refusal> {
+    ctx.authorize_on_cluster(Operation::Alter)?;
+    let deletions = request.deletions.iter().map(|deletion| CredentialChange {
+        user: deletion.name.to_string(),
+        mechanism: deletion.mechanism,
+        credential: None,
+    });
+    let upsertions = request.upsertions.iter().map(|new| CredentialChange {
+        user: new.name.to_string(),
+        mechanism: new.mechanism,
+        credential: Some(NewCredential {
+            iterations: new.iterations,
+            salt: new.salt.clone(),
+            salted_password: new.salted_password.clone().into(),
+        }),
+    });
+    let changes = deletions.chain(upsertions).collect();
+    let results = ctx.send_to_controller(AlterCredentials { changes }).await?;
+    let results = results.iter();
+    let results = results.map(|(user, result)| change_result(user, result.as_ref().err()));
+    Ok(AlterUserScramCredentialsResponse::default()
+        .with_results(results.collect())
+        .into())
+}
+
+fn change_result(user: &str, refusal: Option<&Refusal>) -> AlterUserScramCredentialsResult {
+    AlterUserScramCredentialsResult::default()
+        .with_user(to_str_bytes(user))
+        .with_error_code(refusal.map_or(0, |refusal| refusal.code.code()))
+        .with_error_message(refusal.and_then(specific_error_message))
 }
 
 #[cfg(test)]

@@ -132,6 +132,10 @@ public class Refusals {
         add.accept(ApiKeys.DESCRIBE_CLIENT_QUOTAS, v -> new DescribeClientQuotasRequestData());
         add.accept(ApiKeys.DESCRIBE_USER_SCRAM_CREDENTIALS, v -> new DescribeUserScramCredentialsRequestData().setUsers(List.of(
             new DescribeUserScramCredentialsRequestData.UserName().setName("alice"))));
+        add.accept(ApiKeys.ALTER_USER_SCRAM_CREDENTIALS, v -> new AlterUserScramCredentialsRequestData().setDeletions(List.of(
+            new AlterUserScramCredentialsRequestData.ScramCredentialDeletion().setName("bob"),
+            new AlterUserScramCredentialsRequestData.ScramCredentialDeletion().setName("alice"))).setUpsertions(List.of(
+            new AlterUserScramCredentialsRequestData.ScramCredentialUpsertion().setName("bob"))));
         add.accept(ApiKeys.DESCRIBE_QUORUM, v -> new DescribeQuorumRequestData().setTopics(List.of(
             new DescribeQuorumRequestData.TopicData().setTopicName("__cluster_metadata").setPartitions(List.of(
                 new DescribeQuorumRequestData.PartitionData().setPartitionIndex(0))))));

@@ -10,14 +10,19 @@ macro_rules! security_keys {
     "principal.builder.class": Class =
         "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
         Any, PerBroker, Java;
-    /// The secret with which all nodes of the cluster sign delegation tokens.
-    "delegation.token.secret.key": Option<Password> = Null, Any, ReadOnly, Sasl;
+    /// The secret with which all nodes of the cluster sign delegation tokens. Without one, tokens
+    /// are disabled.
+    "delegation.token.secret.key"
+        delegation_token_secret_key: Option<Password> = Null, Any, ReadOnly;
     /// The longest time for which a delegation token can be renewed.
-    "delegation.token.max.lifetime.ms": i64 = "604800000", AtLeast(1), ReadOnly, Sasl;
+    "delegation.token.max.lifetime.ms"
+        delegation_token_max_lifetime_ms: i64 = "604800000", AtLeast(1), ReadOnly;
     /// The time after which a delegation token must be renewed.
-    "delegation.token.expiry.time.ms": i64 = "86400000", AtLeast(1), ReadOnly, Sasl;
-    /// The interval at which delegation tokens are checked for expired ones.
-    "delegation.token.expiry.check.interval.ms": i64 = "3600000", AtLeast(1), ReadOnly, Sasl;
+    "delegation.token.expiry.time.ms"
+        delegation_token_expiry_time_ms: i64 = "86400000", AtLeast(1), ReadOnly;
+    /// The interval at which the controller removes expired delegation tokens.
+    "delegation.token.expiry.check.interval.ms"
+        delegation_token_expiry_check_interval_ms: i64 = "3600000", AtLeast(1), ReadOnly;
     /// The Java classes that provide security algorithms.
     "security.providers": Option<String> = Null, Any, ReadOnly, Java;
 

@@ -53,6 +53,10 @@ impl Scram {
         self.0.values()
     }
 
+    pub(crate) fn contains(&self, user: &str, mechanism: i8) -> bool {
+        self.0.contains_key(&(mechanism, user.to_owned()))
+    }
+
     pub(super) fn set_credential(&mut self, record: &UserScramCredentialRecord) {
         let key = (record.mechanism, record.name.clone());
         Arc::make_mut(&mut self.0).insert(key, Arc::new(record.clone()));
@@ -69,6 +73,15 @@ impl Scram {
 }
 
 impl Tokens {
+    /// The token with this id. An expired token remains until the controller removes it.
+    pub(crate) fn get(&self, id: &str) -> Option<&Arc<DelegationTokenRecord>> {
+        self.0.get(id)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// All delegation tokens, sorted by id.
     pub(crate) fn sorted(&self) -> Vec<&Arc<DelegationTokenRecord>> {
         let mut all: Vec<_> = self.0.values().collect();
@@ -88,5 +101,18 @@ impl Tokens {
     pub(super) fn append_records(&self, out: &mut Vec<Record>) {
         let tokens = self.sorted().into_iter();
         out.extend(tokens.map(|token| Record::DelegationToken(token.as_ref().clone())));
+    }
+}
+
+impl DelegationTokenRecord {
+    /// A token is still valid in the millisecond of its expiry time.
+    pub(crate) fn is_expired(&self, now_ms: i64) -> bool {
+        self.expiration_timestamp.min(self.max_timestamp) < now_ms
+    }
+
+    /// The owner, the requester and the renewers, such as `User:alice`.
+    pub(crate) fn principals(&self) -> impl Iterator<Item = &str> {
+        let all = [&self.owner, &self.requester].into_iter();
+        all.chain(&self.renewers).map(String::as_str)
     }
 }

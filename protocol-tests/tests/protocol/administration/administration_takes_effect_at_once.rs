@@ -124,6 +124,9 @@ fn a_controller_listener_serves_only_controller_apis() {
     for key in [18, 19, 20, 32, 33, 37, 43, 44, 45, 46, 55, 57, 60, 64] {
         assert!(is_served(key), "API {key}");
     }
+    for key in [38, 39, 40, 41, 50, 51] {
+        assert!(is_served(key), "API {key}");
+    }
     for key in [0, 2, 3, 21, 22, 35, 61, 74, 75] {
         assert!(!is_served(key), "API {key}");
     }

@@ -45,6 +45,7 @@ fn every_listed_api_version_gets_a_valid_response() {
     let producer = TransactionalProducer::init(&mut client, "writer", TransactionVersion::V1);
     add_transaction_requests(&mut requests, producer.id);
     add_security_requests(&mut requests);
+    add_credential_requests(&mut requests);
 
     let listed = client.call(0, &ApiVersionsRequest::default()).api_keys;
     for row in &listed {
@@ -477,4 +478,21 @@ fn add_security_requests(requests: &mut RequestsByApi) {
         DescribeUserScramCredentialsRequest::default()
             .with_users(Some(vec![user.with_name(str_bytes("nobody"))]))
     });
+}
+
+fn add_credential_requests(requests: &mut RequestsByApi) {
+    add_request(requests, 0, |_| {
+        let credential = alter_user_scram_credentials_request::ScramCredentialUpsertion::default()
+            .with_name(str_bytes("ann"))
+            .with_mechanism(1)
+            .with_iterations(4096)
+            .with_salted_password(vec![7; 32].into());
+        AlterUserScramCredentialsRequest::default()
+            .with_deletions(vec![Default::default()])
+            .with_upsertions(vec![credential])
+    });
+    add_request(requests, 1, |_| CreateDelegationTokenRequest::default());
+    add_request(requests, 1, |_| RenewDelegationTokenRequest::default());
+    add_request(requests, 1, |_| ExpireDelegationTokenRequest::default());
+    add_request(requests, 1, |_| DescribeDelegationTokenRequest::default());
 }

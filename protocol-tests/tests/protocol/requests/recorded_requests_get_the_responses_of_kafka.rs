@@ -35,12 +35,7 @@ const ON_PURPOSE: &[(&str, &str)] = &[
         "txn-mixed/broker api, no transactions",
         "an empty response; Kafka never responds",
     ),
-    ("quotas-scram-acls/scram describe", NO_CREDENTIALS),
-    ("quotas-scram-acls/scram describe all", NO_CREDENTIALS),
 ];
-
-const NO_CREDENTIALS: &str =
-    "credentials cannot be created, only those in existing metadata are described";
 
 /// The prefix of probes of access control lists, which were recorded with an authorizer.
 const WITH_AUTHORIZER: &str = "quotas-scram-acls/acl";
@@ -50,12 +45,8 @@ const MISSING_APIS: &[&str] = &[
     "AddRaftVoter",
     "AlterClientQuotas",
     "AlterShareGroupOffsets",
-    "AlterUserScramCredentials",
-    "CreateDelegationToken",
     "DeleteShareGroupOffsets",
-    "DescribeDelegationToken",
     "DescribeShareGroupOffsets",
-    "ExpireDelegationToken",
     "GetTelemetrySubscriptions",
     "ReadShareGroupState",
     "RemoveRaftVoter",
@@ -66,7 +57,7 @@ const MISSING_APIS: &[&str] = &[
 ];
 
 /// The number of probes that Barnabas matches. A skipped step also skips those that depend on it.
-const MATCHES: usize = 970;
+const MATCHES: usize = 987;
 
 /// The scenarios that race with short timeouts or pauses in the recording, which a stall can outlast.
 const TIMED: &[&str] = &[
