@@ -13,7 +13,7 @@ use super::raw_options::RawOptions;
 use super::roles::{Roles, Voter};
 use super::topic::TopicConfig;
 use super::value::parse_list;
-use super::{OptionValues, properties};
+use super::{OptionValues, bitnami_users, properties};
 
 /// The options of a file about which the node logs a message.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -29,7 +29,8 @@ impl BrokerConfig {
     pub(crate) fn from_properties(
         properties: &[(String, String)],
     ) -> Result<(Self, Warnings), ConfigError> {
-        let given = add_node_defaults(properties::last_values(properties));
+        let mut given = add_node_defaults(properties::last_values(properties));
+        bitnami_users::add_default_mechanisms(&mut given);
         let warnings = find_warnings(&given);
         let mut config = Self::from_values(given)?;
         config.implied = implied_options(properties);
@@ -345,25 +346,11 @@ pub(crate) fn find_option(name: &str) -> Option<&'static ConfigKey> {
 /// Removes the prefix for a listener and SASL mechanism; `None` if there is no such prefix.
 pub(crate) fn strip_listener_prefix(name: &str) -> Option<&str> {
     let (_, rest) = name.strip_prefix("listener.name.")?.split_once('.')?;
-    let of_mechanism = |option: &&&str| rest.ends_with(**option);
-    Some(
-        MECHANISM_OPTIONS
-            .iter()
-            .find(of_mechanism)
-            .copied()
-            .unwrap_or(rest),
-    )
+    let is_of_sasl =
+        |option: &&str| option.starts_with("sasl.") || *option == "connections.max.reauth.ms";
+    let after_mechanism = rest.split_once('.').map(|(_, option)| option);
+    Some(after_mechanism.filter(is_of_sasl).unwrap_or(rest))
 }
-
-/// Options that can be set for each SASL mechanism of a listener.
-const MECHANISM_OPTIONS: &[&str] = &[
-    "sasl.jaas.config",
-    "sasl.login.callback.handler.class",
-    "sasl.login.class",
-    "sasl.server.callback.handler.class",
-    "connections.max.reauth.ms",
-    "sasl.server.max.receive.size",
-];
 
 /// Whether an option outside of the table belongs to the authorizer or to config providers, or comes
 /// from a variable with which the images of Kafka find key stores and passwords.
@@ -378,8 +365,10 @@ pub(super) fn is_known_outside_table(name: &str) -> bool {
         "super.users",
         "allow.everyone.if.no.acl.found",
         "config.providers",
+        "sasl.oauthbearer.header.urlencode",
     ];
-    whole.contains(&name) || name.starts_with("config.providers.")
+    let is_of_bitnami = bitnami_users::OPTIONS.contains(&name.trim_end_matches(".file"));
+    whole.contains(&name) || is_of_bitnami || name.starts_with("config.providers.")
 }
 
 const MINUTE_MS: i64 = 60_000;

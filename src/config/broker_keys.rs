@@ -46,5 +46,7 @@ node_keys! {
         cluster_id_variable: Option<String>,
         /// The options that `KAFKA_CFG_*` variables have set at the start, each with its variable.
         bitnami_variables: super::OptionValues,
+        /// The properties of Java in the variable `KAFKA_OPTS` at the start.
+        system_properties: RawOptions,
     };
 }

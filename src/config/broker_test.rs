@@ -131,12 +131,12 @@ fn unknown_options_and_those_without_effect_are_named() {
         without_effect,
         [
             (
-                "the implementation does not need it",
-                vec!["num.network.threads".to_owned()]
+                "Kerberos is not supported",
+                vec!["sasl.kerberos.service.name".to_owned()]
             ),
             (
-                "this release does not support SASL",
-                vec!["sasl.kerberos.service.name".to_owned()]
+                "the implementation does not need it",
+                vec!["num.network.threads".to_owned()]
             ),
         ]
     );

@@ -4,6 +4,7 @@
 use super::OptionValues;
 use super::broker_keys::BrokerConfig;
 use super::error::ConfigError;
+use super::listeners::SecurityProtocol;
 use super::origin::{Origin, Setting};
 use super::properties::BITNAMI_PREFIX;
 use super::value::parse_list;
@@ -44,15 +45,6 @@ const CONSEQUENCES: &[(&[&str], &str)] = &[
          own, whatever other brokers name the same ZooKeeper",
     ),
     (
-        &[
-            "inter.broker.user",
-            "inter.broker.password",
-            "controller.user",
-            "controller.password",
-        ],
-        "this release does not support SASL: nodes connect to each other without a password",
-    ),
-    (
         &["certificate.password", "tls.type", "tls.truststore.file"],
         "the key stores of Bitnami's image are not loaded: set the options ssl.keystore.* and \
          ssl.truststore.*",
@@ -74,9 +66,9 @@ impl BrokerConfig {
     pub(crate) fn check_foreign_options(&self) -> Result<(), ConfigError> {
         for (name, _) in self.given.iter().filter(|(_, value)| !value.is_empty()) {
             let why = match name.strip_suffix(".file").unwrap_or(name) {
-                "client.users" | "client.passwords" => {
-                    "this release does not support SASL, so every client could connect without a \
-                     password: remove it to start such a node"
+                "client.users" | "client.passwords" if self.has_only_listeners_without_sasl() => {
+                    "no listener uses SASL, so every client could connect without a password: set \
+                     listener.security.protocol.map, or remove it to start such a node"
                 }
                 "mounted.conf.dir" => {
                     "the files in that directory are not read: name the file with --config, or mount \
@@ -123,6 +115,15 @@ impl BrokerConfig {
         self.bitnami_variables.contains_key("listeners")
             && !self.given.contains_key("ssl.client.auth")
             && self.tls_listeners_without_client_auth().any(is_unset)
+    }
+
+    fn has_only_listeners_without_sasl(&self) -> bool {
+        let endpoints = &self.endpoints;
+        let mut protocols = endpoints
+            .listeners
+            .iter()
+            .filter_map(|it| endpoints.protocol(&it.listener));
+        self.roles.broker && !protocols.any(SecurityProtocol::uses_sasl)
     }
 
     fn option_for_several_brokers(&self) -> Option<&'static str> {

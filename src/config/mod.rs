@@ -22,6 +22,10 @@
 //! - [`listeners`]: the addresses of listeners and their security protocols
 //! - [`listener_options`]: reads them from the options of a node
 //! - [`tls`]: the options of TLS, of a listener or a client
+//! - [`sasl`]: those of SASL, for one mechanism
+//! - [`jaas`]: the syntax in which these hold users and passwords
+//! - [`system_properties`]: the properties of Java in `KAFKA_OPTS`
+//! - [`bitnami_users`]: the users in the variables of Bitnami's image
 //! - [`options`]: the current options of a running node
 //! - [`describe`]: the options in the responses of DescribeConfigs and CreateTopics
 //! - [`alter`]: the rules of AlterConfigs and IncrementalAlterConfigs
@@ -33,6 +37,7 @@
 pub(crate) mod alter;
 #[cfg(test)]
 mod alter_test;
+pub(crate) mod bitnami_users;
 pub(crate) mod broker;
 pub(crate) mod broker_keys;
 #[cfg(test)]
@@ -46,6 +51,7 @@ pub(crate) mod encoding;
 pub(crate) mod error;
 pub(crate) mod foreign;
 pub(crate) mod group;
+pub(crate) mod jaas;
 pub(crate) mod key;
 mod listener_options;
 pub(crate) mod listeners;
@@ -59,7 +65,9 @@ pub(crate) mod properties;
 pub(crate) mod quota;
 pub(crate) mod raw_options;
 pub(crate) mod roles;
+pub(crate) mod sasl;
 pub(crate) mod spelling;
+pub(crate) mod system_properties;
 #[cfg(test)]
 mod table_test;
 pub(crate) mod tls;

@@ -227,7 +227,12 @@ pub(crate) fn option_of_variable(name: &str) -> Option<String> {
     if let Some(option) = option_of_bitnami_variable(rest) {
         return Some(option);
     }
-    let rest = name.strip_prefix(BITNAMI_PREFIX).unwrap_or(rest);
+    // Bitnami's image keeps the underscore in the names of these two listeners.
+    let of_bitnami = name.strip_prefix(BITNAMI_PREFIX).map(|rest| {
+        let rest = rest.replace("NAME_SASL_SSL_", "NAME_SASL__SSL_");
+        rest.replace("NAME_SASL_PLAINTEXT_", "NAME_SASL__PLAINTEXT_")
+    });
+    let rest = of_bitnami.as_deref().unwrap_or(rest);
     Some(
         rest.to_lowercase()
             .replace('_', ".")

@@ -94,10 +94,10 @@ macro_rules! node_keys {
     /// The broker closes a connection that has been idle for this long.
     "connections.max.idle.ms" connections_max_idle_ms: i64 = "600000", Any, ReadOnly;
     /// A SASL client must authenticate again after this long; 0 for never.
-    "connections.max.reauth.ms": i64 = "0", Any, ReadOnly, Sasl;
+    "connections.max.reauth.ms": i64 = "0", Any, ReadOnly;
     /// The delay before the broker closes a connection whose authentication has failed.
     "connection.failed.authentication.delay.ms"
-        connection_failed_authentication_delay_ms: i32 = "100", AtLeast(0), ReadOnly, Sasl;
+        connection_failed_authentication_delay_ms: i32 = "100", AtLeast(0), ReadOnly;
     /// The time that this broker waits for another one during a transaction.
     "request.timeout.ms" request_timeout_ms: i32 = "30000", Any, ReadOnly;
     /// The time that a request to another controller may take.
@@ -113,7 +113,7 @@ macro_rules! node_keys {
     /// The largest record batch in bytes, after compression; the default of `max.message.bytes`.
     "message.max.bytes": i32 = "1048588", AtLeast(0), ClusterWide;
     /// The largest token in bytes that a client may send during SASL authentication.
-    "sasl.server.max.receive.size": i32 = "524288", Any, ReadOnly, Sasl;
+    "sasl.server.max.receive.size" sasl_server_max_receive_size: i32 = "524288", Any, ReadOnly;
     /// The largest push of client metrics in bytes.
     "telemetry.max.bytes": i32 = "1048576", AtLeast(1), ReadOnly, Telemetry;
     /// The number of finished fetch requests after which waiting lists are purged.
