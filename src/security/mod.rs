@@ -5,6 +5,7 @@
 //! - `acl`: the operations and resources of ACLs.
 //! - `authorizer`: decides whether a client may do something.
 //! - `quota`: decides how long a client is throttled.
+//! - `sasl`: logins, on both sides.
 //! - `scram`: the credentials of SCRAM.
 //! - `token`: the HMACs of delegation tokens.
 //! - `tls`: keys, certificates and the settings of TLS.
@@ -18,6 +19,7 @@ pub(crate) mod config_providers;
 pub(crate) mod fuzz;
 pub(crate) mod principal;
 pub(crate) mod quota;
+pub(crate) mod sasl;
 pub(crate) mod scram;
 pub(crate) mod session;
 pub(crate) mod tls;

@@ -8,6 +8,9 @@ use aws_lc_rs::{digest, hmac, pbkdf2};
 /// The iteration counts that Kafka accepts for both mechanisms; the smallest is its default.
 pub(crate) const ITERATIONS: RangeInclusive<u32> = 4096..=16384;
 
+pub(crate) const DEFAULT_ITERATIONS: NonZeroU32 =
+    NonZeroU32::new(*ITERATIONS.start()).expect("not zero");
+
 /// A SCRAM mechanism, with its number in metadata records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mechanism {
@@ -43,14 +46,24 @@ impl Mechanism {
     }
 
     pub(crate) fn keys(self, salted_password: &[u8]) -> Keys {
-        let (_, signature) = self.algorithms();
-        let key = hmac::Key::new(signature, salted_password);
-        let client_key = hmac::sign(&key, b"Client Key");
-        let stored = digest::digest(signature.digest_algorithm(), client_key.as_ref());
         Keys {
-            stored: stored.as_ref().to_vec(),
-            server: hmac::sign(&key, b"Server Key").as_ref().to_vec(),
+            stored: self.hash(&self.client_key(salted_password)),
+            server: self.sign(salted_password, b"Server Key"),
         }
+    }
+
+    pub(super) fn client_key(self, salted_password: &[u8]) -> Vec<u8> {
+        self.sign(salted_password, b"Client Key")
+    }
+
+    pub(super) fn sign(self, key: &[u8], message: &[u8]) -> Vec<u8> {
+        let key = hmac::Key::new(self.algorithms().1, key);
+        hmac::sign(&key, message).as_ref().to_vec()
+    }
+
+    pub(super) fn hash(self, bytes: &[u8]) -> Vec<u8> {
+        let algorithm = self.algorithms().1.digest_algorithm();
+        digest::digest(algorithm, bytes).as_ref().to_vec()
     }
 
     fn algorithms(self) -> (pbkdf2::Algorithm, hmac::Algorithm) {

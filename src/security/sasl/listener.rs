@@ -1,0 +1,174 @@
+//! The mechanisms of a listener, and the exchange of messages with one client.
+
+use std::time::Duration;
+
+use tracing::warn;
+
+use super::credentials::StoredCredentials;
+use super::oauth::TokenCheck;
+use super::plain::Passwords;
+use super::scram::Challenged;
+use super::step::{Identity, Step};
+use crate::config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
+use crate::config::{BrokerConfig, ConfigError};
+use crate::os::clock;
+use crate::os::tasks::Tasks;
+use crate::security::scram;
+
+/// The settings of a listener with SASL. As in Kafka, they do not change while the node runs.
+pub(crate) struct ListenerSasl {
+    mechanisms: Vec<EnabledMechanism>,
+    /// The most bytes that a frame may have during a login.
+    pub(crate) frame_limit: usize,
+    /// How long the response to a failed login is delayed, which slows down guessing.
+    pub(crate) failure_delay: Duration,
+}
+
+pub(crate) struct EnabledMechanism {
+    mechanism: SaslMechanism,
+    check: Check,
+    /// `connections.max.reauth.ms`, if it is positive.
+    session_ms_max: Option<i64>,
+}
+
+enum Check {
+    Plain(Passwords),
+    Scram(scram::Mechanism),
+    OAuth(Box<TokenCheck>),
+}
+
+impl ListenerSasl {
+    /// Reads the options of a listener, and the file with the keys of tokens if there is one.
+    pub(crate) fn load(
+        config: &BrokerConfig,
+        java: &JavaEnvironment,
+        listener: &str,
+    ) -> Result<Self, ConfigError> {
+        const OPTION: &str = "sasl.enabled.mechanisms";
+        let own = config.for_listener(listener, None)?;
+        let mut mechanisms: Vec<EnabledMechanism> = Vec::new();
+        for name in &own.sasl_enabled_mechanisms {
+            let mechanism = SaslMechanism::parse(OPTION, name)?;
+            if mechanisms.iter().all(|it| it.mechanism != mechanism) {
+                let options = SaslOptions::of_listener(config, java, listener, mechanism)?;
+                mechanisms.push(EnabledMechanism::load(&options, listener)?);
+            }
+        }
+        if mechanisms.is_empty() {
+            let why = "No SASL mechanisms are enabled";
+            return Err(ConfigError::invalid_value(OPTION, "", why));
+        }
+        let delay_ms = own.connection_failed_authentication_delay_ms.unsigned_abs();
+        Ok(Self {
+            mechanisms,
+            frame_limit: own
+                .sasl_server_max_receive_size
+                .try_into()
+                .unwrap_or(usize::MAX),
+            failure_delay: Duration::from_millis(delay_ms.into()),
+        })
+    }
+
+    /// Starts the tasks that keep the keys of tokens current.
+    pub(crate) fn start(&self, tasks: &Tasks) {
+        for enabled in &self.mechanisms {
+            if let Check::OAuth(check) = &enabled.check {
+                check.start(tasks);
+            }
+        }
+    }
+
+    pub(crate) fn mechanism_names(&self) -> impl Iterator<Item = &'static str> {
+        self.mechanisms.iter().map(EnabledMechanism::name)
+    }
+
+    pub(crate) fn mechanism(&self, name: &str) -> Option<&EnabledMechanism> {
+        self.mechanisms.iter().find(|it| it.name() == name)
+    }
+
+    pub(crate) fn uses_scram(&self) -> bool {
+        let mut checks = self.mechanisms.iter().map(|it| &it.check);
+        checks.any(|check| matches!(check, Check::Scram(_)))
+    }
+}
+
+impl EnabledMechanism {
+    fn load(options: &SaslOptions<'_>, listener: &str) -> Result<Self, ConfigError> {
+        let check = match options.mechanism {
+            SaslMechanism::Plain => {
+                options.require_login_module()?;
+                let users = options.jaas_with_prefix("user_");
+                if users.is_empty() {
+                    warn!(
+                        listener,
+                        "no client can log in with PLAIN: the JAAS entry has no \
+                         user_NAME=\"PASSWORD\""
+                    );
+                }
+                Check::Plain(Passwords::new(users))
+            }
+            // Kafka requires a JAAS entry for SCRAM too, of which it reads nothing.
+            SaslMechanism::ScramSha256 => Check::Scram(scram::Mechanism::Sha256),
+            SaslMechanism::ScramSha512 => Check::Scram(scram::Mechanism::Sha512),
+            SaslMechanism::OAuthBearer => Check::OAuth(TokenCheck::load(options, listener)?.into()),
+        };
+        let session_ms_max: i64 = options.get("connections.max.reauth.ms")?;
+        Ok(Self {
+            mechanism: options.mechanism,
+            check,
+            session_ms_max: Some(session_ms_max).filter(|ms| *ms > 0),
+        })
+    }
+
+    pub(crate) fn name(&self) -> &'static str {
+        self.mechanism.name()
+    }
+
+    pub(crate) fn begin<'a>(&'a self, stored: &'a dyn StoredCredentials) -> Exchange<'a> {
+        Exchange {
+            check: &self.check,
+            stored,
+            challenged: None,
+        }
+    }
+
+    /// The milliseconds after which a client must log in again (KIP-368); `None` for never.
+    pub(crate) fn session_lifetime_ms(&self, identity: &Identity) -> Option<i64> {
+        let left = identity.valid_until_ms;
+        let left = left.map(|until| until.saturating_sub(clock::wall_ms()));
+        // To a client, 0 means that the session does not end.
+        let shortest = left.into_iter().chain(self.session_ms_max).min();
+        shortest.map(|ms| ms.max(1))
+    }
+}
+
+/// The server's side of one login. No step but [`Step::Challenge`] may be followed by another.
+pub(crate) struct Exchange<'a> {
+    check: &'a Check,
+    stored: &'a dyn StoredCredentials,
+    challenged: Option<Box<Challenged>>,
+}
+
+impl Exchange<'_> {
+    /// Handles a message of the client. This waits only for new keys of a token's issuer.
+    pub(crate) async fn step(&mut self, message: &[u8]) -> Step {
+        let result = match (self.check, self.challenged.take()) {
+            (Check::Plain(passwords), _) => passwords
+                .check(message)
+                .map(|identity| Step::Accepted(Vec::new(), identity)),
+            (Check::OAuth(check), _) => check.step(message).await,
+            (Check::Scram(mechanism), None) => {
+                Challenged::new(*mechanism, message, self.stored, clock::wall_ms()).map(
+                    |(challenged, challenge)| {
+                        self.challenged = Some(Box::new(challenged));
+                        Step::Challenge(challenge)
+                    },
+                )
+            }
+            (Check::Scram(_), Some(challenged)) => challenged
+                .finish(message)
+                .map(|(signature, identity)| Step::Accepted(signature, identity)),
+        };
+        result.unwrap_or_else(Step::Rejected)
+    }
+}

@@ -1,0 +1,105 @@
+//! The server's step of OAUTHBEARER. A listener takes either signed or unsecured tokens.
+
+use tracing::warn;
+
+use super::endpoint::Endpoint;
+use super::jwt::{InvalidToken, Jwt};
+use super::message;
+use super::signed::SignedTokens;
+use super::unsecured::UnsecuredTokens;
+use crate::config::ConfigError;
+use crate::config::sasl::SaslOptions;
+use crate::os::clock;
+use crate::os::tasks::Tasks;
+use crate::security::principal::Principal;
+use crate::security::sasl::step::{Identity, Rejection, Step};
+
+const KEYS_OPTION: &str = "sasl.oauthbearer.jwks.endpoint.url";
+
+pub(crate) struct TokenCheck(Rules);
+
+enum Rules {
+    Signed(SignedTokens),
+    Unsecured(UnsecuredTokens),
+}
+
+impl TokenCheck {
+    /// Kafka takes unsecured tokens unless a handler class is set for the listener and mechanism,
+    /// even if the options name keys. Here options that name keys always mean signed tokens, unless
+    /// they also name the unsecured handler.
+    pub(crate) fn load(options: &SaslOptions<'_>, listener: &str) -> Result<Self, ConfigError> {
+        let is_named = |option: &str, class: &str| {
+            let value = options.text(option);
+            value.is_some_and(|it| it.rsplit('.').next() == Some(class))
+        };
+        let handler_is = |class| is_named("sasl.server.callback.handler.class", class);
+        let wants_signatures = handler_is("OAuthBearerValidatorCallbackHandler")
+            || is_named("sasl.oauthbearer.jwt.validator.class", "BrokerJwtValidator");
+        let keys = match handler_is("OAuthBearerUnsecuredValidatorCallbackHandler") {
+            true => None,
+            false => Endpoint::of(options, KEYS_OPTION)?,
+        };
+        if let Some(keys) = keys {
+            return Ok(Self(Rules::Signed(SignedTokens::load(keys, options)?)));
+        }
+        if wants_signatures {
+            return Err(options.error(format_args!("signed tokens need {KEYS_OPTION}")));
+        }
+        options.require_login_module()?;
+        warn!(
+            listener,
+            "OAUTHBEARER accepts tokens without a signature, so every client can log in under any \
+             name: set {KEYS_OPTION} unless this is a test"
+        );
+        Ok(Self(Rules::Unsecured(UnsecuredTokens::load(options)?)))
+    }
+
+    pub(crate) fn start(&self, tasks: &Tasks) {
+        if let Rules::Signed(signed) = &self.0 {
+            tasks.spawn_until_stopped("token-keys", signed.keys.clone().keep_current());
+        }
+    }
+
+    pub(crate) async fn step(&self, message: &[u8]) -> Result<Step, Rejection> {
+        let malformed =
+            || Rejection::because("the message does not have the format of OAUTHBEARER");
+        let (authorization_id, token) = message::parse(message).ok_or_else(malformed)?;
+        let Some(jwt) = Jwt::parse(token) else {
+            return Ok(reject_token(&InvalidToken::Malformed, None));
+        };
+        let (checked, claim) = match &self.0 {
+            Rules::Signed(rules) => (rules.check(&jwt).await, &rules.subject_claim),
+            Rules::Unsecured(rules) => (rules.check(&jwt, clock::wall_ms()), &rules.subject_claim),
+        };
+        let (name, valid_until_ms) = match checked {
+            Ok(checked) => checked,
+            Err(invalid) => return Ok(reject_token(&invalid, jwt.subject(claim).ok())),
+        };
+        if let Some(id) = authorization_id.filter(|id| id != name) {
+            let message = format!(
+                "Authentication failed: Client requested an authorization id ({id:.1000}) that is \
+                 different from the token's principal name ({name:.1000})"
+            );
+            let rejection = Rejection::of_other_authorization_id();
+            return Err(rejection.with_message(message).of_user(name));
+        }
+        let identity = Identity {
+            principal: Principal::user(name.to_owned()),
+            valid_until_ms: Some(valid_until_ms),
+        };
+        Ok(Step::Accepted(Vec::new(), identity))
+    }
+}
+
+fn reject_token(invalid: &InvalidToken, claimed_name: Option<&str>) -> Step {
+    let description = if let InvalidToken::Scope(required) = invalid {
+        format!(r#"{{"status":"insufficient_scope", "scope":"{required}"}}"#)
+    } else {
+        r#"{"status":"invalid_token"}"#.to_owned()
+    };
+    let mut rejection = Rejection::because(invalid.to_string()).with_message(&description);
+    if let Some(name) = claimed_name {
+        rejection = rejection.of_user(name);
+    }
+    Step::RejectedAfterChallenge(description.into_bytes(), rejection)
+}

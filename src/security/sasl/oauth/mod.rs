@@ -1,0 +1,28 @@
+//! OAUTHBEARER (RFC 7628): a client presents a JSON Web Token that an issuer has given to it.
+//!
+//! - [`check`]: the server's step, with signed or unsecured tokens
+//! - [`message`]: the message that carries a token
+//! - [`jwt`]: the parts and the claims of a token
+//! - [`signed`]: the rules for signed tokens
+//! - [`unsecured`]: the rules for Kafka's tokens without a signature, and how they are made
+//! - [`keys`]: the public keys of the issuer
+//! - [`key_source`]: keeps these keys current
+//! - [`token_source`]: obtains the token of this process
+//! - [`endpoint`]: reads a file or a URL
+
+mod check;
+mod endpoint;
+mod jwt;
+mod key_source;
+mod keys;
+mod message;
+mod signed;
+#[cfg(test)]
+mod signed_test;
+mod token_source;
+mod unsecured;
+
+pub(super) use self::check::TokenCheck;
+pub(crate) use self::endpoint::HttpError;
+pub(super) use self::message::ACKNOWLEDGEMENT;
+pub(super) use self::token_source::TokenSource;

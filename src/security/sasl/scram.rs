@@ -1,0 +1,321 @@
+//! The messages of SCRAM (RFC 5802), on both sides.
+//!
+//! ```text
+//! client  n,,n=<name>,r=<client nonce>[,tokenauth=true]
+//! server  r=<both nonces>,s=<salt>,i=<iterations>
+//! client  c=biws,r=<both nonces>,p=<proof>
+//! server  v=<signature>
+//! ```
+
+use std::num::NonZeroU32;
+
+use aws_lc_rs::constant_time::verify_slices_are_equal;
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+
+use super::credentials::{ScramCredential, StoredCredentials};
+use super::header::{self, PLAIN_HEADER};
+use super::step::{Identity, Rejection};
+use crate::os::random;
+use crate::security::principal::Principal;
+use crate::security::scram::{DEFAULT_ITERATIONS, ITERATIONS, Keys, Mechanism};
+
+/// The longest first message. The server keeps it, and its nonce twice more, until the second one.
+const FIRST_MESSAGE_BYTES_MAX: usize = 8 << 10;
+
+/// A server that has sent its challenge and waits for the proof.
+pub(super) struct Challenged {
+    mechanism: Mechanism,
+    name: String,
+    nonce: String,
+    client_nonce_len: usize,
+    /// The first two messages, which the proof signs.
+    transcript: String,
+    expected: Expected,
+    authorization_id: Option<String>,
+}
+
+enum Expected {
+    User(Keys),
+    /// Deriving the keys of a token is slow, so it waits for the proof.
+    Token {
+        password: String,
+        owner: Identity,
+    },
+    /// No proof is right. Kafka refuses the first message, and so shows which users exist.
+    UnknownUser(Keys),
+}
+
+impl Challenged {
+    /// Answers the first message of a client.
+    pub(super) fn new(
+        mechanism: Mechanism,
+        message: &[u8],
+        stored: &dyn StoredCredentials,
+        now_ms: i64,
+    ) -> Result<(Self, Vec<u8>), Rejection> {
+        let first = FirstMessage::parse(message).ok_or_else(malformed)?;
+        let found = match first.is_token {
+            true => find_token(&first.name, stored, now_ms),
+            false => find_user(mechanism, &first.name, stored),
+        };
+        let (salt, iterations, expected) =
+            found.map_err(|cause| Rejection::because(cause).of_user(&first.name))?;
+        let nonce = format!("{}{}", first.nonce, new_nonce());
+        let challenge = format!("r={nonce},s={},i={iterations}", STANDARD.encode(salt));
+        let state = Self {
+            mechanism,
+            transcript: format!("{},{challenge}", first.without_header),
+            nonce,
+            client_nonce_len: first.nonce.len(),
+            name: first.name,
+            expected,
+            authorization_id: first.authorization_id,
+        };
+        Ok((state, challenge.into_bytes()))
+    }
+
+    /// Checks the proof of the client, and returns the server's signature.
+    pub(super) fn finish(self, message: &[u8]) -> Result<(Vec<u8>, Identity), Rejection> {
+        let name = self.name.clone();
+        self.verify(message).map_err(|it| it.of_user(&name))
+    }
+
+    fn verify(self, message: &[u8]) -> Result<(Vec<u8>, Identity), Rejection> {
+        let (without_proof, nonce, proof) = parse_final_message(message).ok_or_else(malformed)?;
+        // librdkafka before 2.6.1 repeats its own nonce in front. Kafka accepted that until 3.8, and
+        // the proof covers the nonce of the server all the same.
+        let without_repetition = nonce.strip_prefix(&self.nonce[..self.client_nonce_len]);
+        if nonce != self.nonce && without_repetition != Some(&self.nonce) {
+            return Err(Rejection::because("the nonce is that of another login"));
+        }
+        let mechanism = self.mechanism;
+        let (keys, identity) = match self.expected {
+            Expected::User(keys) => {
+                let identity = Identity {
+                    principal: Principal::user(self.name.clone()),
+                    valid_until_ms: None,
+                };
+                (keys, Some(identity))
+            }
+            Expected::Token { password, owner } => {
+                let salt = self.name.as_bytes();
+                let salted = mechanism.salt_password(&password, salt, DEFAULT_ITERATIONS);
+                (mechanism.keys(&salted), Some(owner))
+            }
+            Expected::UnknownUser(keys) => (keys, None),
+        };
+        let signed = format!("{},{without_proof}", self.transcript);
+        let mask = mechanism.sign(&keys.stored, signed.as_bytes());
+        let stored_key = mechanism.hash(&xor(&proof, &mask));
+        let is_right = verify_slices_are_equal(&stored_key, &keys.stored).is_ok();
+        let identity = identity.ok_or_else(|| Rejection::because(UNKNOWN_USER))?;
+        if !is_right || proof.len() != mask.len() {
+            return Err(Rejection::because("the password is wrong"));
+        }
+        if self.authorization_id.is_some_and(|id| id != self.name) {
+            return Err(Rejection::of_other_authorization_id());
+        }
+        let signature = mechanism.sign(&keys.server, signed.as_bytes());
+        let response = format!("v={}", STANDARD.encode(signature));
+        Ok((response.into_bytes(), identity))
+    }
+}
+
+const UNKNOWN_USER: &str = "no user of this name has a credential for the mechanism";
+
+/// The salt and the iterations for a challenge, and what the proof must match.
+type Found = Result<(Vec<u8>, u32, Expected), &'static str>;
+
+fn find_user(mechanism: Mechanism, name: &str, stored: &dyn StoredCredentials) -> Found {
+    // Without any user there is no name to hide.
+    let example = stored.any_user(mechanism).ok_or(UNKNOWN_USER)?;
+    let invented = invent_salt(name, mechanism, &example, stored.cluster_id());
+    Ok(match stored.user(mechanism, name) {
+        Some(user) => (user.salt, user.iterations, Expected::User(user.keys)),
+        None => (
+            invented,
+            example.iterations,
+            Expected::UnknownUser(example.keys),
+        ),
+    })
+}
+
+/// A salt like that of the example, which is the same for a name at every attempt and on every node.
+fn invent_salt(name: &str, mechanism: Mechanism, example: &ScramCredential, key: &str) -> Vec<u8> {
+    const BASE_36: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
+    let text = format!("{},{name}", mechanism.name());
+    let mut salt = Mechanism::Sha512.sign(key.as_bytes(), text.as_bytes());
+    salt.truncate(example.salt.len());
+    // Kafka's tools make salts of digits and letters.
+    if example.salt.iter().all(|byte| BASE_36.contains(byte)) {
+        salt.iter_mut()
+            .for_each(|it| *it = BASE_36[usize::from(*it) % 36]);
+    }
+    salt
+}
+
+/// Token ids are random, so a refusal of the first message shows nothing that could be guessed.
+fn find_token(id: &str, stored: &dyn StoredCredentials, now_ms: i64) -> Found {
+    let token = stored.token(id);
+    let token =
+        token.ok_or("no delegation token has this id, or delegation tokens are disabled")?;
+    if token.expiry_ms <= now_ms {
+        return Err("the delegation token has expired");
+    }
+    let expected = Expected::Token {
+        password: STANDARD.encode(token.hmac),
+        owner: Identity {
+            principal: token.owner.authenticated_by_token(),
+            valid_until_ms: Some(token.expiry_ms),
+        },
+    };
+    Ok((id.into(), DEFAULT_ITERATIONS.get(), expected))
+}
+
+struct FirstMessage<'a> {
+    authorization_id: Option<String>,
+    without_header: &'a str,
+    name: String,
+    nonce: &'a str,
+    is_token: bool,
+}
+
+impl<'a> FirstMessage<'a> {
+    fn parse(message: &'a [u8]) -> Option<Self> {
+        let message = str::from_utf8(message).ok();
+        let message = message.filter(|it| it.len() <= FIRST_MESSAGE_BYTES_MAX)?;
+        let (authorization_id, without_header) = header::split(message)?;
+        let mut fields = without_header.split(',');
+        let name = header::unescape_name(fields.next()?.strip_prefix("n=")?)?;
+        let nonce = fields.next()?.strip_prefix("r=")?;
+        let mut is_token = false;
+        for extension in fields {
+            let (key, value) = extension.split_once('=')?;
+            is_token |= key == "tokenauth" && value.eq_ignore_ascii_case("true");
+        }
+        let is_printable = !nonce.is_empty() && nonce.bytes().all(|it| it.is_ascii_graphic());
+        is_printable.then_some(Self {
+            authorization_id,
+            without_header,
+            name,
+            nonce,
+            is_token,
+        })
+    }
+}
+
+/// Returns the text before the proof, the nonce and the proof.
+fn parse_final_message(message: &[u8]) -> Option<(&str, &str, Vec<u8>)> {
+    let (without_proof, proof) = str::from_utf8(message).ok()?.rsplit_once(",p=")?;
+    let mut fields = without_proof.split(',');
+    fields.next()?.strip_prefix("c=")?;
+    let nonce = fields.next()?.strip_prefix("r=")?;
+    Some((without_proof, nonce, STANDARD.decode(proof).ok()?))
+}
+
+fn malformed() -> Rejection {
+    Rejection::because("the message does not have the format of SCRAM")
+}
+
+/// A client that has sent its first message.
+pub(super) struct Introduced {
+    mechanism: Mechanism,
+    nonce: String,
+    without_header: String,
+}
+
+impl Introduced {
+    pub(super) fn new(mechanism: Mechanism, name: &str, is_token: bool) -> (Self, Vec<u8>) {
+        let (name, nonce) = (header::escape_name(name), new_nonce());
+        let extension = if is_token { ",tokenauth=true" } else { "" };
+        let without_header = format!("n={name},r={nonce}{extension}");
+        let message = format!("{PLAIN_HEADER}{without_header}");
+        let state = Self {
+            mechanism,
+            nonce,
+            without_header,
+        };
+        (state, message.into_bytes())
+    }
+
+    /// Returns the message with the proof, and the response that a server with the user's keys
+    /// sends. `None` if the challenge is invalid, or would make the proof weak or slow.
+    pub(super) fn answer(&self, challenge: &[u8], password: &str) -> Option<(Vec<u8>, Vec<u8>)> {
+        let challenge = str::from_utf8(challenge).ok()?;
+        let mut fields = challenge.split(',');
+        let nonce = fields.next()?.strip_prefix("r=")?;
+        let salt = STANDARD.decode(fields.next()?.strip_prefix("s=")?).ok()?;
+        let iterations: NonZeroU32 = fields.next()?.strip_prefix("i=")?.parse().ok()?;
+        if !nonce.starts_with(&self.nonce) || !ITERATIONS.contains(&iterations.get()) {
+            return None;
+        }
+        let mechanism = self.mechanism;
+        let without_proof = format!("c={},r={nonce}", STANDARD.encode(PLAIN_HEADER));
+        let signed = format!("{},{challenge},{without_proof}", self.without_header);
+        let salted = mechanism.salt_password(password, &salt, iterations);
+        let keys = mechanism.keys(&salted);
+        let mask = mechanism.sign(&keys.stored, signed.as_bytes());
+        let proof = STANDARD.encode(xor(&mechanism.client_key(&salted), &mask));
+        let signature = STANDARD.encode(mechanism.sign(&keys.server, signed.as_bytes()));
+        Some((
+            format!("{without_proof},p={proof}").into_bytes(),
+            format!("v={signature}").into_bytes(),
+        ))
+    }
+}
+
+fn new_nonce() -> String {
+    URL_SAFE_NO_PAD.encode(random::random_bytes::<18>())
+}
+
+fn xor(left: &[u8], right: &[u8]) -> Vec<u8> {
+    left.iter().zip(right).map(|(a, b)| a ^ b).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The example of RFC 7677, section 3.
+    #[test]
+    fn both_sides_compute_the_messages_of_the_standard() {
+        let (mechanism, own) = (Mechanism::Sha256, "rOprNGfwEbeRWgbNEkqO");
+        let nonce = format!("{own}%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0");
+        let challenge = format!("r={nonce},s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096");
+        let client = Introduced {
+            mechanism,
+            nonce: own.to_owned(),
+            without_header: format!("n=user,r={own}"),
+        };
+        let (proof, expected) = client.answer(challenge.as_bytes(), "pencil").unwrap();
+        assert!(proof.ends_with(b",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="));
+        assert_eq!(expected, b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
+
+        let salt = STANDARD.decode("W22ZaJ0SNY7soEsUEjb6gQ==").unwrap();
+        let salted = mechanism.salt_password("pencil", &salt, DEFAULT_ITERATIONS);
+        let server = Challenged {
+            mechanism,
+            name: "user".to_owned(),
+            client_nonce_len: own.len(),
+            transcript: format!("n=user,r={own},{challenge}"),
+            nonce,
+            expected: Expected::User(mechanism.keys(&salted)),
+            authorization_id: None,
+        };
+        assert_eq!(server.finish(&proof).unwrap().0, expected);
+    }
+
+    #[test]
+    fn a_client_answers_no_challenge_that_is_foreign_weak_or_slow() {
+        let (client, _) = Introduced::new(Mechanism::Sha256, "ann", false);
+        let answers = |nonce: &str, count: u32| {
+            let challenge = format!("r={nonce}x,s=c2FsdA==,i={count}");
+            client.answer(challenge.as_bytes(), "secret").is_some()
+        };
+        assert!(answers(&client.nonce, 4096));
+        assert!(!answers("other", 4096));
+        assert!(!answers(&client.nonce, 4095));
+        assert!(!answers(&client.nonce, 2_000_000_000));
+    }
+}

@@ -1,0 +1,121 @@
+//! Listeners, clients and stored users for the tests of logins.
+
+use std::collections::BTreeMap;
+
+use super::credentials::{DelegationToken, ScramCredential, StoredCredentials};
+use super::listener::ListenerSasl;
+use super::login::Login;
+use super::step::{Identity, Rejection, Step};
+use crate::config::sasl::{JavaEnvironment, SaslOptions};
+use crate::config::{BrokerConfig, ConfigError, jaas, properties, system_properties};
+use crate::security::principal::Principal;
+use crate::security::scram::{DEFAULT_ITERATIONS, Keys, Mechanism};
+
+pub(crate) const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+pub(crate) const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
+pub(crate) const OAUTH: &str =
+    "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required";
+
+/// The listener `CLIENT` with these options, and with a JAAS file of this text.
+pub(crate) fn try_listener(options: &str, jaas_file: &str) -> Result<ListenerSasl, ConfigError> {
+    let text = format!(
+        "listeners=CLIENT://:1,PLAINTEXT://:2\n\
+         listener.security.protocol.map=CLIENT:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT\n{options}"
+    );
+    let (config, _) = BrokerConfig::from_properties(&properties::parse_pairs(&text))?;
+    let java = JavaEnvironment {
+        system_properties: system_properties::parse("-Dsecret=from-property"),
+        jaas_file: jaas::parse_file(jaas_file).unwrap(),
+    };
+    ListenerSasl::load(&config, &java, "CLIENT")
+}
+
+/// A listener with one mechanism, the text of its JAAS entry and further options.
+pub(crate) fn listener(mechanism: &str, entry: &str, options: &str) -> ListenerSasl {
+    let text = format!("sasl.enabled.mechanisms={mechanism}\nsasl.jaas.config={entry};\n{options}");
+    try_listener(&text, "").unwrap()
+}
+
+/// The credentials of a client with one mechanism, the text of its JAAS entry and further options.
+pub(crate) fn login(mechanism: &str, entry: &str, options: &str) -> Login {
+    let text = format!("sasl.mechanism={mechanism}\nsasl.jaas.config={entry};\n{options}");
+    let given = properties::last_values(&properties::parse_pairs(&text));
+    Login::load(&SaslOptions::of_client(&given, &JavaEnvironment::default()).unwrap()).unwrap()
+}
+
+/// Runs the exchange between a client and a listener.
+pub(crate) async fn log_in(
+    client: &Login,
+    server: &ListenerSasl,
+    stored: &Stored,
+) -> Result<Identity, Rejection> {
+    let mut exchange = server
+        .mechanism(client.mechanism_name())
+        .unwrap()
+        .begin(stored);
+    let (mut client, mut message) = client.begin().await.unwrap();
+    loop {
+        match exchange.step(&message).await {
+            Step::Challenge(challenge) => message = client.step(&challenge).unwrap().unwrap(),
+            Step::Accepted(last, identity) => {
+                assert_eq!(client.step(&last).unwrap(), None);
+                return Ok(identity);
+            }
+            Step::Rejected(why) | Step::RejectedAfterChallenge(_, why) => return Err(why),
+        }
+    }
+}
+
+/// SCRAM users, and the delegation tokens `valid` and `expired` of `ann` with the password `AQID`.
+#[derive(Default)]
+pub(crate) struct Stored(BTreeMap<(i8, String), Keys>);
+
+impl Stored {
+    const SALT: &[u8] = b"0123456789abcdefghijklmno";
+
+    pub(crate) fn with_users(names: &[&str], password: &str) -> Self {
+        let mut users = BTreeMap::new();
+        for mechanism in [Mechanism::Sha256, Mechanism::Sha512] {
+            let salted = mechanism.salt_password(password, Self::SALT, DEFAULT_ITERATIONS);
+            let entry = |name: &&str| {
+                (
+                    (mechanism as i8, (*name).to_owned()),
+                    mechanism.keys(&salted),
+                )
+            };
+            users.extend(names.iter().map(entry));
+        }
+        Self(users)
+    }
+}
+
+impl StoredCredentials for Stored {
+    fn user(&self, mechanism: Mechanism, name: &str) -> Option<ScramCredential> {
+        let keys = self.0.get(&(mechanism as i8, name.to_owned()))?;
+        Some(ScramCredential {
+            salt: Self::SALT.to_vec(),
+            iterations: DEFAULT_ITERATIONS.get(),
+            keys: Keys {
+                stored: keys.stored.clone(),
+                server: keys.server.clone(),
+            },
+        })
+    }
+
+    fn any_user(&self, mechanism: Mechanism) -> Option<ScramCredential> {
+        self.user(mechanism, &self.0.keys().next()?.1)
+    }
+
+    fn token(&self, id: &str) -> Option<DelegationToken> {
+        let expiries = [("valid", i64::MAX), ("expired", 1)];
+        Some(DelegationToken {
+            owner: Principal::user("ann".to_owned()),
+            expiry_ms: expiries.iter().find(|it| it.0 == id)?.1,
+            hmac: vec![1, 2, 3],
+        })
+    }
+
+    fn cluster_id(&self) -> &str {
+        "cluster"
+    }
+}
