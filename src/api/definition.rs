@@ -6,6 +6,9 @@ use kafka_protocol::protocol::Request;
 use super::context::RequestContext;
 use super::controller::ControllerContext;
 use super::serve::{ReceivedRequest, ReplyFuture};
+use crate::protocol::chunk::Chunks;
+use crate::protocol::error::Refusal;
+use crate::protocol::header::RequestPrefix;
 use crate::protocol::voter::VoterMessageRequest;
 use crate::security::session::ListenerKind;
 
@@ -20,6 +23,8 @@ pub(super) struct Api {
     pub(super) pipelining: Pipelining,
     pub(super) is_flexible: fn(i16) -> bool,
     pub(super) handlers: Handlers,
+    /// Decodes the body of a request, and encodes its refusal.
+    pub(super) refuse: fn(RequestPrefix, &Bytes, &Refusal) -> Option<Chunks>,
     /// Decodes bytes as a request and encodes its refusal; false if the bytes are no request.
     #[cfg(test)]
     pub(super) refuses: fn(&[u8], i16) -> bool,

@@ -106,7 +106,7 @@ fn accept_request<H>(
         client = client_id.as_ref().map(|id| id.as_str()),
         listener = %session.listener,
         peer = %session.peer,
-        principal = %session.principal,
+        principal = session.principal.to_string(),
         "request"
     );
     let context = NodeContext {

@@ -7,11 +7,15 @@ use futures_util::future::BoxFuture;
 
 use super::context::BrokerServices;
 use super::controller::{ControllerServices, RequestOrigin};
+use super::definition::find_api;
 use super::dispatch::{call_broker, call_controller};
 use super::serve::{self, ReplyFuture};
 use super::table::APIS;
 use crate::client::LocalController;
 use crate::net::Service;
+use crate::protocol::chunk::Chunks;
+use crate::protocol::error::Refusal;
+use crate::protocol::header::{self, RequestPrefix};
 use crate::security::principal::Principal;
 use crate::security::session::{ListenerKind, Session};
 
@@ -37,6 +41,14 @@ impl Service for ApiDispatcher {
                 call_controller(APIS, controller, session, RequestOrigin::Connection, frame)
             }
         }
+    }
+
+    fn refuse(&self, mut frame: Bytes, refusal: &Refusal) -> Option<Chunks> {
+        let prefix = RequestPrefix::parse(&frame)?;
+        let api = find_api(APIS, prefix.api_key);
+        let api = api.filter(|api| (api.min..=api.max).contains(&prefix.api_version))?;
+        header::strip_request_header(&mut frame, (api.is_flexible)(prefix.api_version)).ok()?;
+        (api.refuse)(prefix, &frame, refusal)
     }
 }
 

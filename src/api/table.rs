@@ -47,6 +47,7 @@ macro_rules! apis {
             pipelining: pipelining!($($pipelining)?),
             is_flexible: |version| $request::header_version(version) >= 2,
             handlers: handlers!($request, $roles, $($handler),+),
+            refuse: security::sasl::encode_refusal::<$request>,
             #[cfg(test)]
             refuses: tests::encodes_a_refusal::<$request>,
         }),*];

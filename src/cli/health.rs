@@ -8,11 +8,14 @@ use clap::Args;
 use kafka_protocol::messages::{BrokerId, DescribeLogDirsRequest, MetadataRequest};
 
 use super::settings::{self, StartArgs, parse_override};
-use crate::client::{ClientError, Connection};
+use crate::client::{ClientError, Connection, Security};
 use crate::config::listeners::SecurityProtocol;
 use crate::config::{BrokerConfig, Endpoint};
 use crate::protocol::error::ErrorCode;
+use crate::security::sasl::java;
+use crate::security::sasl::login::Login;
 use crate::security::tls::{self, TlsError};
+use crate::server;
 
 /// The limit for connecting and for each request.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -36,7 +39,7 @@ pub(super) struct HealthArgs {
 pub(super) enum Unhealthy {
     #[error("{0}")]
     Config(String),
-    #[error("no listener of the node has the security protocol PLAINTEXT or SSL")]
+    #[error("the node has no listener")]
     NoUsableListener,
     #[error("cannot connect to the listener {listener} with TLS: {source}")]
     Tls { listener: String, source: TlsError },
@@ -63,14 +66,26 @@ pub(super) async fn check(args: &HealthArgs) -> Result<(), Unhealthy> {
     };
     let config = config.map_err(Unhealthy::Config)?;
     let endpoint = usable_endpoint(&config).ok_or(Unhealthy::NoUsableListener)?;
-    let tls = tls_config(&config, &endpoint.listener)?;
+    let protocol = config.endpoints.protocol(&endpoint.listener);
+    let needs_login = protocol.is_some_and(SecurityProtocol::uses_sasl);
+    let security = Security {
+        tls: tls_config(&config, &endpoint.listener)?,
+        login: needs_login
+            .then(|| login(&config, &endpoint.listener))
+            .flatten(),
+    };
     let host = match endpoint.is_wildcard() {
         true => "localhost",
         false => &endpoint.host,
     };
     let address = (host, endpoint.port);
-    let mut broker = Connection::open(address, tls.as_ref(), "barnabas-health", TIMEOUT).await?;
-    if !config.roles.broker {
+    let opened = Connection::open(address, &security, "barnabas-health", TIMEOUT).await;
+    let mut broker = match opened {
+        // A listener opens only once the node is in service, so a refusal shows that much.
+        Err(error) if is_refusal(&error) => return Ok(()),
+        opened => opened?,
+    };
+    if !config.roles.broker || (needs_login && security.login.is_none()) {
         return Ok(());
     }
 
@@ -96,7 +111,8 @@ pub(super) async fn check(args: &HealthArgs) -> Result<(), Unhealthy> {
     Ok(())
 }
 
-/// A listener that needs no password; one without encryption is preferred.
+/// A listener without encryption and login is preferred, then the one for other brokers, for which
+/// the node has credentials.
 fn usable_endpoint(config: &BrokerConfig) -> Option<&Endpoint> {
     let endpoints = &config.endpoints;
     let own = if config.roles.broker {
@@ -104,11 +120,38 @@ fn usable_endpoint(config: &BrokerConfig) -> Option<&Endpoint> {
     } else {
         &endpoints.controllers
     };
-    let with_protocol = |protocol| {
-        let mut listeners = own.iter();
-        listeners.find(|endpoint| endpoints.protocol(&endpoint.listener) == Some(protocol))
+    own.iter().min_by_key(|it| {
+        let protocol = endpoints.protocol(&it.listener);
+        let is_open = protocol == Some(SecurityProtocol::Plaintext);
+        (!is_open, it.listener != endpoints.inter_broker, protocol)
+    })
+}
+
+/// The credentials with which this broker logs in at others, if they belong to this listener.
+fn login(config: &BrokerConfig, listener: &str) -> Option<Arc<Login>> {
+    if !config.roles.broker || listener != config.endpoints.inter_broker {
+        return None;
+    }
+    let java = java::read_environment(config.system_properties.clone()).ok()?;
+    let login = server::load_login(
+        config,
+        &java,
+        listener,
+        "sasl.mechanism.inter.broker.protocol",
+    );
+    login
+        .ok()
+        .filter(|it| it.missing_credentials().is_none())
+        .map(Arc::new)
+}
+
+/// Whether the listener has responded, but does not accept the node's own certificate or password.
+fn is_refusal(error: &ClientError) -> bool {
+    let ClientError::TlsFailed { source, .. } = error else {
+        return matches!(error, ClientError::LoginFailed { .. });
     };
-    with_protocol(SecurityProtocol::Plaintext).or_else(|| with_protocol(SecurityProtocol::Ssl))
+    let cause = source.get_ref().and_then(|it| it.downcast_ref());
+    matches!(cause, Some(rustls::Error::AlertReceived(_)))
 }
 
 /// The settings for a listener with TLS; `None` for one without.
@@ -116,7 +159,11 @@ fn tls_config(
     config: &BrokerConfig,
     listener: &str,
 ) -> Result<Option<Arc<rustls::ClientConfig>>, Unhealthy> {
-    if config.endpoints.protocol(listener) != Some(SecurityProtocol::Ssl) {
+    if !config
+        .endpoints
+        .protocol(listener)
+        .is_some_and(SecurityProtocol::uses_tls)
+    {
         return Ok(None);
     }
     let loaded = tls::local_client_config(config, listener);

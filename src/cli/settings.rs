@@ -11,8 +11,12 @@ use tracing::{info, warn};
 
 use crate::config::origin::{self, DirectoryState, Origin, Setting};
 use crate::config::properties::{self, DEFAULT_DATA_DIR};
+use crate::config::raw_options::RawOptions;
 use crate::config::value::parse_list;
-use crate::config::{BrokerConfig, ConfigError, OptionValues, broker, encoding, foreign};
+use crate::config::{
+    BrokerConfig, ConfigError, OptionValues, bitnami_users, broker, encoding, foreign,
+    system_properties,
+};
 use crate::os::disk::Disk;
 use crate::security::config_providers::Providers;
 
@@ -44,17 +48,13 @@ const KAFKA_DATA_DIR: &str = "/tmp/kafka-logs";
 
 /// Environment variables for Kafka's Java virtual machine, each with the alternative to print.
 /// Variables that only set the memory of the machine are not listed.
-const JVM_VARIABLES: [(&str, &str); 7] = [
+const JVM_VARIABLES: [(&str, &str); 6] = [
     ("KAFKA_LOG4J_OPTS", LOG_LEVEL_HINT),
     ("KAFKA_LOG4J_LOGGERS", LOG_LEVEL_HINT),
     ("KAFKA_LOG4J_ROOT_LOGLEVEL", LOG_LEVEL_HINT),
     ("KAFKA_JMX_OPTS", METRICS_HINT),
     ("KAFKA_JMX_PORT", METRICS_HINT),
     ("KAFKA_JMX_HOSTNAME", METRICS_HINT),
-    (
-        "KAFKA_OPTS",
-        "there is no Java virtual machine for agents and system properties",
-    ),
 ];
 const LOG_LEVEL_HINT: &str = "BARNABAS_LOG sets the log levels, as BARNABAS_LOG=debug";
 const METRICS_HINT: &str = "there is no JMX; --metrics serves metrics to Prometheus";
@@ -64,6 +64,7 @@ pub(super) fn load_config(start: &StartArgs) -> Result<BrokerConfig, String> {
     let mut settings = collect_settings(start)?;
     replace_placeholders(&mut settings)
         .map_err(|error| origin::explain_error(&error, &settings))?;
+    read_files_with_users(&mut settings)?;
     settings.extend(origin::derive_listeners(&settings));
     for message in origin::choose_directories(&mut settings, &directory_presence) {
         warn!("{message}");
@@ -90,6 +91,7 @@ pub(super) fn load_config(start: &StartArgs) -> Result<BrokerConfig, String> {
     }
     config.check_foreign_options().map_err(explain)?;
     config.implied = implied;
+    config.system_properties = read_system_properties();
     config.cluster_id_variable = std::env::var("CLUSTER_ID").ok();
     for remark in origin::value_warnings(&settings) {
         warn!("{remark}");
@@ -174,11 +176,40 @@ fn warn_of_unknown_options(unknown: &[String], settings: &[Setting]) {
 pub(super) fn load_file(path: &Path) -> Result<BrokerConfig, String> {
     let mut settings = read_file(path)?;
     replace_placeholders(&mut settings).map_err(|error| error.to_string())?;
+    read_files_with_users(&mut settings)?;
     let pairs = settings.into_iter().map(|one| (one.name, one.value));
     let config = BrokerConfig::from_properties(&pairs.collect::<Vec<_>>());
-    config
-        .map(|(config, _)| config)
-        .map_err(|error| error.to_string())
+    let (mut config, _) = config.map_err(|error| error.to_string())?;
+    config.system_properties = read_system_properties();
+    Ok(config)
+}
+
+fn read_system_properties() -> RawOptions {
+    let value = std::env::var(system_properties::VARIABLE).unwrap_or_default();
+    system_properties::parse(&value)
+}
+
+/// Sets the options for Bitnami's users from the files that variables with `_FILE` name.
+fn read_files_with_users(settings: &mut Vec<Setting>) -> Result<(), String> {
+    for name in bitnami_users::OPTIONS {
+        let mut all = settings.iter().rev();
+        let found = all.find(|it| it.name.strip_suffix(".file") == Some(name));
+        let Some(file) = found.filter(|it| !it.value.is_empty()) else {
+            continue;
+        };
+        let bytes = Disk.read(Path::new(&file.value));
+        let bytes = bytes.map_err(|why| format!("{}: {}: {why}", file.origin, file.value))?;
+        settings.push(Setting {
+            name: name.to_owned(),
+            value: encoding::decode(&bytes)
+                .text
+                .trim_end_matches(['\r', '\n'])
+                .to_owned(),
+            java_value: None,
+            origin: file.origin.clone(),
+        });
+    }
+    Ok(())
 }
 
 /// Reads the options of a properties file.
@@ -201,6 +232,11 @@ fn collect_settings(start: &StartArgs) -> Result<Vec<Setting>, String> {
         None => Vec::new(),
     };
     for (name, value) in variables() {
+        if name == system_properties::VARIABLE && system_properties::has_unused_words(&value) {
+            info!(
+                "{name} has no effect, except for the properties of SASL: there is no Java virtual machine"
+            );
+        }
         if let Some((_, why)) = JVM_VARIABLES.iter().find(|(known, _)| *known == name) {
             if !value.is_empty() {
                 info!("{name} has no effect: {why}");

@@ -1,7 +1,6 @@
 //! Finds the broker of a cluster for each request, and repeats requests whose connection failed.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -13,6 +12,7 @@ use tracing::warn;
 
 use super::connection::Connection;
 use super::error::ClientError;
+use super::security::Security;
 use crate::base::Backoff;
 use crate::os::{clock, net};
 use crate::protocol::error::ErrorCode;
@@ -28,8 +28,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1);
 pub(crate) struct ClusterOptions {
     /// `host:port` of one or more brokers, separated by commas.
     pub(crate) bootstrap_servers: String,
-    /// The settings of TLS; `None` for connections without it.
-    pub(crate) tls: Option<Arc<rustls::ClientConfig>>,
+    pub(crate) security: Security,
     pub(crate) client_id: String,
     /// The limit for one request, as `request.timeout.ms`.
     pub(crate) request_timeout: Duration,
@@ -220,8 +219,7 @@ impl Cluster {
         let mut last_error = ClientError::UnknownBroker { node_id };
         for (host, port) in addresses {
             let (id, limit) = (&self.options.client_id, self.options.request_timeout);
-            let tls = self.options.tls.as_ref();
-            match Connection::open((&host, port), tls, id, limit).await {
+            match Connection::open((&host, port), &self.options.security, id, limit).await {
                 Ok(connection) => return Ok(connection),
                 Err(error) => {
                     warn!(

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
+use kafka_protocol::messages::{
+    ApiVersionsRequest, ApiVersionsResponse, SaslAuthenticateRequest, SaslHandshakeRequest,
+};
 use kafka_protocol::protocol::{Request, StrBytes, VersionRange};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -18,8 +20,11 @@ use tokio_rustls::TlsConnector;
 
 use super::encoding::{decode_response, encode_request};
 use super::error::ClientError;
-use crate::os::net;
+use super::security::{Renewal, Security};
+use crate::os::{clock, net};
+use crate::protocol::error::ErrorCode;
 use crate::protocol::frame::SIZE_LEN;
+use crate::security::sasl::login::{Login, LoginError};
 
 /// Maximum size of a response in bytes. A broker sends more than `fetch.max.bytes` only if the
 /// first batch is larger.
@@ -50,19 +55,20 @@ pub(crate) struct Connection {
     timeout: Duration,
     versions: HashMap<i16, VersionRange>,
     api_versions: ApiVersionsResponse,
+    renewal: Option<Box<Renewal>>,
 }
 
 impl Connection {
-    /// Connects to `host:port`, with TLS if its settings are given, and asks the broker for its API
-    /// versions. `timeout_after` limits the connection attempt and each later request.
+    /// Connects to `host:port`, asks the broker for its API versions, and logs in if there are
+    /// credentials. `timeout_after` limits the connection attempt and each later request.
     pub(crate) async fn open(
         (host, port): (&str, u16),
-        tls: Option<&Arc<ClientConfig>>,
+        security: &Security,
         client_id: &str,
         timeout_after: Duration,
     ) -> Result<Self, ClientError> {
         let address = format!("{host}:{port}");
-        let connected = timeout(timeout_after, connect(host, port, tls)).await;
+        let connected = timeout(timeout_after, connect(host, port, security.tls.as_ref())).await;
         let (stream, ends) = match connected {
             Ok(Ok(connected)) => connected,
             Ok(Err(source)) if is_tls_error(&source) => {
@@ -80,8 +86,12 @@ impl Connection {
             timeout: timeout_after,
             versions: HashMap::new(),
             api_versions: ApiVersionsResponse::default(),
+            renewal: None,
         };
         connection.negotiate_versions().await?;
+        if let Some(login) = &security.login {
+            Box::pin(connection.log_in(login.clone())).await?;
+        }
         Ok(connection)
     }
 
@@ -162,7 +172,7 @@ impl Connection {
     async fn negotiate_versions(&mut self) -> Result<(), ClientError> {
         let request = api_versions_request();
         for version in VERSIONS_OF_API_VERSIONS {
-            self.send(&request, version).await?;
+            self.write_request(&request, version).await?;
             let body = self.receive().await?;
             // The error code is the first field in every version.
             let is_unsupported = body.get(4..6) == Some(&[0, 35]);
@@ -185,7 +195,80 @@ impl Connection {
         Ok(())
     }
 
+    async fn log_in(&mut self, login: Arc<Login>) -> Result<(), ClientError> {
+        let failed = |this: &Self, code, message| ClientError::LoginFailed {
+            address: this.address.clone(),
+            code,
+            message,
+        };
+        let own_failure = |this: &Self, error: LoginError| {
+            failed(this, ErrorCode::SaslAuthenticationFailed, error.to_string())
+        };
+        let begun = login.begin().await;
+        let (mut exchange, mut message) = begun.map_err(|error| own_failure(self, error))?;
+        let name = login.mechanism_name();
+        let handshake =
+            SaslHandshakeRequest::default().with_mechanism(StrBytes::from_static_str(name));
+        let response = self.call_during_login(&handshake).await?;
+        if let Err(code) = ErrorCode::check(response.error_code) {
+            let enabled: Vec<&str> = response.mechanisms.iter().map(StrBytes::as_str).collect();
+            let enabled = enabled.join(", ");
+            // These are the words of Kafka's clients.
+            let message = match code == ErrorCode::UnsupportedSaslMechanism {
+                true => format!(
+                    "Client SASL mechanism '{name}' not enabled in the server, enabled mechanisms \
+                     are [{enabled}]"
+                ),
+                false => format!(
+                    "Unexpected handshake request with client mechanism {name}, enabled mechanisms \
+                     are [{enabled}]"
+                ),
+            };
+            return Err(failed(self, code, message));
+        }
+        loop {
+            let sent = clock::now();
+            let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
+            let response = self.call_during_login(&request).await?;
+            if let Err(code) = ErrorCode::check(response.error_code) {
+                let message = response.error_message.unwrap_or_default();
+                return Err(failed(self, code, message.to_string()));
+            }
+            let next = exchange.step(&response.auth_bytes);
+            let Some(next) = next.map_err(|error| own_failure(self, error))? else {
+                self.renewal = Renewal::of(login.clone(), sent, response.session_lifetime_ms);
+                return Ok(());
+            };
+            message = next;
+        }
+    }
+
+    async fn call_during_login<R: Request>(
+        &mut self,
+        request: &R,
+    ) -> Result<R::Response, ClientError> {
+        let version = self.version_of::<R>();
+        let version = version.ok_or_else(|| self.unsupported(R::KEY))?;
+        self.write_request(request, version).await?;
+        let body = self.receive().await?;
+        self.decode::<R>(body, version)
+    }
+
+    /// Renews the session first if it is about to end. No response is outstanding at this point.
     async fn send<R: Request>(&mut self, request: &R, version: i16) -> Result<(), ClientError> {
+        if let Some(renewal) = self.renewal.take_if(|it| it.due <= clock::now()) {
+            // On a new connection, a login may succeed that has failed here, and reports why not.
+            let renewed = Box::pin(self.log_in(renewal.login)).await;
+            renewed.map_err(|error| self.disconnected(io::Error::other(error)))?;
+        }
+        self.write_request(request, version).await
+    }
+
+    async fn write_request<R: Request>(
+        &mut self,
+        request: &R,
+        version: i16,
+    ) -> Result<(), ClientError> {
         self.correlation_id = self.correlation_id.wrapping_add(1);
         let mut frame = BytesMut::new();
         frame.put_i32(0);

@@ -2,6 +2,8 @@
 
 use std::io;
 
+use crate::protocol::error::ErrorCode;
+
 /// A request got no response that can be read. Error codes in responses are not included.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ClientError {
@@ -13,6 +15,12 @@ pub(crate) enum ClientError {
     NotConnected { address: String, source: io::Error },
     #[error("the TLS connection to {address} failed: {source}")]
     TlsFailed { address: String, source: io::Error },
+    #[error("the login at {address} failed: {message}")]
+    LoginFailed {
+        address: String,
+        code: ErrorCode,
+        message: String,
+    },
     #[error("the connection to {address} ended: {source}")]
     Disconnected { address: String, source: io::Error },
     #[error("{address} did not respond in time")]

@@ -2,6 +2,7 @@
 //! must run Kafka 3.0 or later.
 //!
 //! - `connection`: one connection to one broker.
+//! - `security`: its TLS and SASL.
 //! - `encoding`: requests and responses as bytes.
 //! - `error`: why a request got no response.
 //! - `cluster`: finds the right broker of a cluster.
@@ -22,6 +23,7 @@ mod group_member;
 mod node;
 mod pool;
 mod producer;
+mod security;
 
 pub(crate) use cluster::{Cluster, ClusterOptions, Target};
 pub(crate) use connection::{Connection, api_versions_request};
@@ -36,3 +38,4 @@ pub(crate) use group_member::{GroupError, GroupMember, GroupOptions, Subscriptio
 pub(crate) use node::{HostAndPort, NodeConnector, TlsSource};
 pub(crate) use pool::ConnectionPool;
 pub(crate) use producer::{FailedBatch, Headers, NewRecord, Producer, ProducerOptions};
+pub(crate) use security::Security;

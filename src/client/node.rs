@@ -8,7 +8,9 @@ use rustls::ClientConfig;
 
 use super::connection::Connection;
 use super::error::ClientError;
+use super::security::Security;
 use crate::os::tasks;
+use crate::security::sasl::login::Login;
 
 /// Returns the TLS settings for a new connection. It may wait for the disk.
 pub(crate) type TlsSource = Arc<dyn Fn() -> io::Result<Arc<ClientConfig>> + Send + Sync>;
@@ -18,12 +20,21 @@ pub(crate) type TlsSource = Arc<dyn Fn() -> io::Result<Arc<ClientConfig>> + Send
 pub(crate) struct NodeConnector {
     listener_name: Arc<str>,
     tls: Option<TlsSource>,
+    login: Option<Arc<Login>>,
 }
 
 impl NodeConnector {
     pub(crate) fn new(listener_name: &str, tls: Option<TlsSource>) -> Self {
         let listener_name = listener_name.into();
-        Self { listener_name, tls }
+        Self {
+            listener_name,
+            tls,
+            login: None,
+        }
+    }
+
+    pub(crate) fn with_login(self, login: Option<Arc<Login>>) -> Self {
+        Self { login, ..self }
     }
 
     pub(crate) fn listener_name(&self) -> &str {
@@ -42,8 +53,10 @@ impl NodeConnector {
             let address = format!("{host}:{port}");
             ClientError::TlsFailed { address, source }
         })?;
+        let login = self.login.clone();
+        let security = Security { tls, login };
         // The state of a TLS handshake would enlarge the future of every caller.
-        let opening = Connection::open((host, port), tls.as_ref(), client_id, timeout);
+        let opening = Connection::open((host, port), &security, client_id, timeout);
         Box::pin(opening).await
     }
 

@@ -44,16 +44,6 @@ impl SecurityProtocol {
         }
     }
 
-    /// The name of the protocol in Kafka.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Plaintext => "PLAINTEXT",
-            Self::Ssl => "SSL",
-            Self::SaslPlaintext => "SASL_PLAINTEXT",
-            Self::SaslSsl => "SASL_SSL",
-        }
-    }
-
     /// The number of the protocol in broker registrations.
     pub(crate) fn id(self) -> i16 {
         match self {
@@ -62,6 +52,16 @@ impl SecurityProtocol {
             Self::SaslPlaintext => 2,
             Self::SaslSsl => 3,
         }
+    }
+
+    pub(crate) fn from_id(id: i16) -> Option<Self> {
+        let all = [
+            Self::Plaintext,
+            Self::Ssl,
+            Self::SaslPlaintext,
+            Self::SaslSsl,
+        ];
+        all.into_iter().find(|protocol| protocol.id() == id)
     }
 
     /// Whether clients authenticate with SASL.

@@ -5,11 +5,9 @@
 //! for each read, and futures that only a busy connection needs are boxed.
 
 use std::collections::VecDeque;
-use std::future::poll_fn;
 use std::io;
 use std::net::Shutdown;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -17,16 +15,21 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tracing::{debug, warn};
 
+use super::authenticate::{
+    self, Admission, Authentication, LimitedSession, Login, LoginFailure, Renewal,
+};
 use super::budget::{RequestBudget, ReservedBytes};
 use super::handshake::{self, HandshakeError};
+use super::receive::{Socket, describe_bad_frame, read_available, release_buffer};
 use super::registry::ConnectionGuard;
 use super::transport::Transport;
-use super::{CloseConnection, EncodedReply, Service, buffers};
+use super::{CloseConnection, EncodedReply, Service};
 use crate::os::clock;
+use crate::os::log_limit::LogLimit;
 use crate::os::net::TcpStream;
 use crate::os::tasks::Tasks;
 use crate::protocol::chunk::{Chunk, Chunks};
-use crate::protocol::frame::{BadFrame, FrameBuffer};
+use crate::protocol::frame::FrameBuffer;
 use crate::security::session::Session;
 use crate::security::tls::ListenerTls;
 
@@ -50,6 +53,8 @@ enum EndReason {
     Disconnected(Option<io::Error>),
     /// This node closes the connection, for example after an invalid request.
     ClosedByServer(CloseConnection),
+    /// The client has failed to log in, or its session has expired. That is logged already.
+    NotAuthenticated,
     /// The node is stopping and has sent all pending responses.
     ServerStopped,
 }
@@ -81,6 +86,15 @@ impl From<HandshakeError> for EndReason {
     }
 }
 
+impl From<LoginFailure> for EndReason {
+    fn from(failure: LoginFailure) -> Self {
+        match failure {
+            LoginFailure::Disconnected(error) => error.map_or(Self::Disconnected(None), Self::from),
+            LoginFailure::Refused => Self::NotAuthenticated,
+        }
+    }
+}
+
 /// What all connections of one listener share.
 pub(super) struct ListenerContext<S> {
     pub(super) service: Arc<S>,
@@ -89,6 +103,10 @@ pub(super) struct ListenerContext<S> {
     pub(super) tasks: Tasks,
     /// The settings of a listener with TLS.
     pub(super) tls: Option<Arc<ListenerTls>>,
+    /// Those of a listener with SASL.
+    pub(super) authentication: Option<Authentication>,
+    /// Limits the log lines about clients that are not authenticated.
+    pub(super) log_limit: LogLimit,
 }
 
 /// Serves a connection until it ends, and logs the reason.
@@ -101,6 +119,7 @@ pub(super) async fn serve_connection<S: Service>(
         guard,
         transport: Transport::Plain,
         session,
+        session_limit: None,
         context,
         frames: FrameBuffer::default(),
         reserved_bytes: None,
@@ -108,7 +127,9 @@ pub(super) async fn serve_connection<S: Service>(
         responses: VecDeque::new(),
         unsent_bytes: 0,
     };
-    if connection.context.tls.is_some() && !Box::pin(connection.start_tls()).await {
+    let is_secured =
+        connection.context.tls.is_some() || connection.context.authentication.is_some();
+    if is_secured && !Box::pin(connection.identify_client()).await {
         return;
     }
     loop {
@@ -117,11 +138,11 @@ pub(super) async fn serve_connection<S: Service>(
             match end {
                 // The node serves nobody again, so it may be fenced at once.
                 EndReason::ServerStopped => connection.guard.set_watches_exit(false),
-                EndReason::Disconnected(_) | EndReason::ClosedByServer(_) => {
-                    connection.guard.deny_exit()
-                }
+                EndReason::Disconnected(_)
+                | EndReason::ClosedByServer(_)
+                | EndReason::NotAuthenticated => connection.guard.deny_exit(),
             }
-            if connection.owes_responses() {
+            if connection.owes_responses() || matches!(end, EndReason::NotAuthenticated) {
                 Box::pin(connection.send_queued_responses(end)).await;
             }
             connection.transport.announce_end(connection.guard.stream());
@@ -143,6 +164,7 @@ fn log_end(session: &Session, end: &EndReason) {
         EndReason::Disconnected(None) => {
             debug!(%listener, %peer, "the client closed the connection")
         }
+        EndReason::NotAuthenticated => {}
         EndReason::ServerStopped => {
             debug!(%listener, %peer, "connection closed: the node is stopping")
         }
@@ -153,6 +175,7 @@ struct Connection<S> {
     guard: ConnectionGuard,
     transport: Transport,
     session: Arc<Session>,
+    session_limit: Option<Box<LimitedSession>>,
     context: Arc<ListenerContext<S>>,
     frames: FrameBuffer,
     /// The reservation for the next request frame, made as soon as the frame's size is known.
@@ -174,23 +197,93 @@ struct ExecutingRequest {
 
 enum NextFrame {
     Complete(Bytes, ReservedBytes),
+    /// A frame that is not executed, because of the limit of the session.
+    Interrupting(Admission, Bytes),
     Incomplete,
     OverBudget,
 }
 
 impl<S: Service> Connection<S> {
-    /// Performs the TLS handshake, which identifies the client. Returns whether it has succeeded.
-    async fn start_tls(&mut self) -> bool {
-        let Err(end) = self.accept_tls().await else {
+    /// Performs the TLS handshake and the SASL login. Returns whether they have succeeded.
+    async fn identify_client(&mut self) -> bool {
+        let identified = match self.accept_tls().await {
+            Ok(()) => self.log_in(None).await,
+            failed => failed,
+        };
+        let Err(end) = identified else {
             return true;
         };
-        log_end(&self.session, &end);
-        if matches!(end, EndReason::ClosedByServer(_)) {
-            // The client may have sent requests already, and would lose the alert.
-            self.transport.announce_end(self.guard.stream());
-            close_after_client(self.guard.stream(), &self.context.tasks).await;
+        match &end {
+            EndReason::ClosedByServer(CloseConnection { cause, .. }) => {
+                if let Some(line) = self.context.log_limit.admit() {
+                    let (Session { listener, peer, .. }, omitted) = (&*self.session, line.omitted);
+                    warn!(%listener, %peer, client = "unknown", cause, omitted, "connection closed");
+                }
+            }
+            EndReason::NotAuthenticated => {}
+            EndReason::Disconnected(_) | EndReason::ServerStopped => {
+                log_end(&self.session, &end);
+                return false;
+            }
         }
+        // The client may have sent requests already, and would lose the alert or the response.
+        self.frames = FrameBuffer::default();
+        self.transport.announce_end(self.guard.stream());
+        close_after_client(self.guard.stream(), &self.context.tasks).await;
         false
+    }
+
+    /// Performs a login if the listener requires one, and replaces the session.
+    async fn log_in(&mut self, renewal: Option<Renewal>) -> Result<(), EndReason> {
+        let context = &*self.context;
+        let Some(authentication) = &context.authentication else {
+            return Ok(());
+        };
+        let login = Login {
+            socket: Socket {
+                guard: &self.guard,
+                transport: &mut self.transport,
+                frames: &mut self.frames,
+            },
+            service: &*context.service,
+            authentication,
+            session: &self.session,
+            log_limit: &context.log_limit,
+            mechanism: None,
+            is_logged: false,
+        };
+        let logged_in = context.tasks.until_stopped(Box::pin(login.run(renewal)));
+        let logged_in = logged_in.await.ok_or(EndReason::ServerStopped)??;
+        self.session_limit = logged_in.limit;
+        self.session = Arc::new(Session {
+            principal: logged_in.principal,
+            ..Session::clone(&self.session)
+        });
+        Ok(())
+    }
+
+    /// Renews a limited session with this frame, or ends the connection if it has expired.
+    async fn interrupt(&mut self, admission: Admission, frame: Bytes) -> Result<(), EndReason> {
+        let Some(previous) = self.session_limit.take() else {
+            return Ok(());
+        };
+        if admission == Admission::Expired {
+            authenticate::log_expiry(&self.session, &self.context.log_limit, &previous);
+            return Err(EndReason::NotAuthenticated);
+        }
+        // The responses to earlier requests come first.
+        while !self.responses.is_empty() {
+            if !self.write_ready_responses().await? {
+                let response = first_pending(&mut self.responses).await;
+                set_ready(&mut self.responses, response)?;
+            }
+        }
+        let handshake = frame;
+        self.log_in(Some(Renewal {
+            handshake,
+            previous,
+        }))
+        .await
     }
 
     async fn accept_tls(&mut self) -> Result<(), EndReason> {
@@ -219,6 +312,9 @@ impl<S: Service> Connection<S> {
         while !stopping && self.may_execute_next() {
             match self.next_frame()? {
                 NextFrame::Complete(frame, taken) => self.execute(frame, taken).await?,
+                NextFrame::Interrupting(admission, frame) => {
+                    Box::pin(self.interrupt(admission, frame)).await?;
+                }
                 NextFrame::Incomplete => break,
                 NextFrame::OverBudget => {
                     refused = true;
@@ -250,7 +346,7 @@ impl<S: Service> Connection<S> {
         let size = self
             .frames
             .next_frame_size(service.frame_limit())
-            .map_err(refuse_frame)?;
+            .map_err(|bad| CloseConnection::new(describe_bad_frame(bad)))?;
         let Some(size) = size else {
             return Ok(NextFrame::Incomplete);
         };
@@ -259,7 +355,10 @@ impl<S: Service> Connection<S> {
             return Ok(NextFrame::OverBudget);
         };
         Ok(match self.frames.take_frame(size) {
-            Some(frame) => NextFrame::Complete(frame, reserved),
+            Some(frame) => match self.session_limit.as_ref().map(|it| it.admit(&frame)) {
+                None | Some(Admission::Execute) => NextFrame::Complete(frame, reserved),
+                Some(admission) => NextFrame::Interrupting(admission, frame),
+            },
             None => {
                 self.reserved_bytes = Some(reserved);
                 NextFrame::Incomplete
@@ -419,7 +518,7 @@ impl<S: Service> Connection<S> {
     /// end of a connection only after it has sent the previous response, so clients expect them.
     async fn send_queued_responses(&mut self, end: EndReason) {
         let is_refused = match end {
-            EndReason::ClosedByServer(_) => true,
+            EndReason::ClosedByServer(_) | EndReason::NotAuthenticated => true,
             EndReason::Disconnected(None) => false,
             EndReason::Disconnected(Some(_)) | EndReason::ServerStopped => return,
         };
@@ -451,19 +550,6 @@ impl<S: Service> Connection<S> {
         if is_refused {
             self.transport.announce_end(self.guard.stream());
             close_after_client(self.guard.stream(), &self.context.tasks).await;
-        }
-    }
-}
-
-/// The reason to close a connection after an invalid frame.
-fn refuse_frame(bad: BadFrame) -> CloseConnection {
-    match bad {
-        // The size is the beginning of a TLS record: a handshake (22) of version 3.x.
-        BadFrame::TooLarge { size, .. } if size >> 16 == 0x1603 => {
-            CloseConnection::new("the client uses TLS, but this listener does not")
-        }
-        BadFrame::TooLarge { .. } | BadFrame::NotPositive(_) => {
-            CloseConnection::new(bad.to_string())
         }
     }
 }
@@ -534,40 +620,6 @@ fn set_ready(
             responses.clear();
             Err(close)
         }
-    }
-}
-
-/// Reads available bytes; returns their number, 0 at the end of the stream. The connection holds no
-/// read buffer while it waits for input.
-async fn read_available(
-    stream: &TcpStream,
-    transport: &mut Transport,
-    frames: &mut FrameBuffer,
-) -> io::Result<usize> {
-    poll_fn(|cx| {
-        loop {
-            if !transport.has_received_data() {
-                let Poll::Ready(ready) = stream.poll_read_ready(cx) else {
-                    release_buffer(frames);
-                    return Poll::Pending;
-                };
-                ready?;
-            }
-            if frames.needs_larger_buffer() {
-                frames.replace_buffer(buffers::take_read_buffer());
-            }
-            match transport.try_receive(stream, &mut frames.writable_space()) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                read => return Poll::Ready(read),
-            }
-        }
-    })
-    .await
-}
-
-fn release_buffer(frames: &mut FrameBuffer) {
-    if let Some(buffer) = frames.release_buffer() {
-        buffers::return_read_buffer(buffer);
     }
 }
 

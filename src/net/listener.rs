@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use tracing::{debug, info, warn};
 
 use super::Service;
+use super::authenticate::Authentication;
 use super::budget::RequestBudget;
 use super::connection::{self, ListenerContext};
 use super::limits::ConnectionLimits;
@@ -54,12 +55,14 @@ impl Listener {
         Self { name, kind, socket }
     }
 
-    /// Starts a task that accepts connections until the node stops. With `tls`, clients must use TLS.
+    /// Starts a task that accepts connections until the node stops. With `tls`, clients must use TLS;
+    /// with `authentication`, they must log in.
     pub(crate) fn serve<S: Service>(
         self,
         service: Arc<S>,
         group: ListenerGroup,
         tls: Option<Arc<ListenerTls>>,
+        authentication: Option<Authentication>,
         tasks: &Tasks,
     ) {
         let stop_signal = tasks.clone();
@@ -71,6 +74,8 @@ impl Listener {
                 queued_responses_max: group.queued_responses_max,
                 tasks: stop_signal.clone(),
                 tls,
+                authentication,
+                log_limit: Default::default(),
             }),
             listener: self,
             group,

@@ -4,6 +4,8 @@
 //! - `limits`: the most connections, and the highest rate of new ones.
 //! - `registry`: all open connections of a node; closes idle ones.
 //! - `connection`: the task that serves one connection.
+//! - `authenticate`: the SASL login of a connection.
+//! - `receive`: reads frames.
 //! - `budget`: the memory and the number of requests that all connections share.
 //! - `buffers`: one read buffer for each thread.
 //! - `transport`: sends and receives with or without TLS.
@@ -15,12 +17,14 @@
 //! - `tls_records`: the records of TLS 1.3, encrypted in place.
 //! - `tls_buffer`: their memory.
 
+pub(crate) mod authenticate;
 pub(crate) mod budget;
 mod buffers;
 pub(crate) mod connection;
 mod handshake;
 mod limits;
 pub(crate) mod listener;
+mod receive;
 pub(crate) mod registry;
 mod send;
 mod tls;
@@ -37,6 +41,7 @@ use futures_util::future::BoxFuture;
 use kafka_protocol::protocol::StrBytes;
 
 use crate::protocol::chunk::Chunks;
+use crate::protocol::error::Refusal;
 use crate::security::session::Session;
 
 /// Executes the requests that arrive on connections, and returns their responses.
@@ -52,6 +57,9 @@ pub(crate) trait Service: Send + Sync + 'static {
         session: &Arc<Session>,
         frame: Bytes,
     ) -> BoxFuture<'static, Result<EncodedReply, CloseConnection>>;
+
+    /// The error response to a request, without executing it; `None` if it has no response.
+    fn refuse(&self, frame: Bytes, refusal: &Refusal) -> Option<Chunks>;
 }
 
 /// The outcome of a request: its encoded response, now or later, or none.

@@ -55,10 +55,15 @@ impl FrameBuffer {
         }
     }
 
+    /// Whether the next frame, which has this size, has arrived completely.
+    pub(crate) fn has_frame(&self, size: usize) -> bool {
+        self.buffer.len() >= SIZE_LEN + size
+    }
+
     /// Removes and returns the next frame without its size field. If it has not arrived completely,
     /// reserves memory for the rest and returns `None`.
     pub(crate) fn take_frame(&mut self, size: usize) -> Option<Bytes> {
-        if self.buffer.len() < SIZE_LEN + size {
+        if !self.has_frame(size) {
             self.reserve_for(size);
             return None;
         }

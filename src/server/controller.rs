@@ -27,14 +27,14 @@ use crate::os::tasks::Tasks;
 use crate::quorum::QuorumView;
 
 /// Starts the controller of a node and its listeners. Returns its handlers for this node's requests.
+/// `records` are the first ones of a new cluster.
 pub(super) async fn start(
     node: &NodeParts,
-    bootstrap_records: Option<Vec<Record>>,
+    records: Vec<Record>,
     listeners: BoundListeners,
     listener_tasks: &Tasks,
 ) -> Result<Arc<LocalDispatcher>, Fault> {
     let settings = Arc::new(settings::controller_settings(node));
-    let records = bootstrap_records.unwrap_or_else(bootstrap::default_feature_records);
     let mut active = run_while_leader(&node.quorum, node.id, settings, records, &node.tasks);
     if node.quorum.is_only_voter() {
         // This saves the first requests a retry.

@@ -22,6 +22,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
+use super::authentication::NodeSasl;
 use super::parts::NodeParts;
 use super::settings;
 use crate::api::controller::ActiveController;
@@ -57,6 +58,7 @@ pub(super) fn start(node: &NodeParts, active: ActiveController) {
         incarnation_id: node.incarnation_id,
         client_id: format!("controller-{}", node.id),
         options: node.options.clone(),
+        sasl: node.sasl.clone(),
         images: node.quorum.image(),
         active,
     });
@@ -68,6 +70,7 @@ struct Watcher {
     incarnation_id: Uuid,
     client_id: String,
     options: Arc<Options>,
+    sasl: NodeSasl,
     images: watch::Receiver<PublishedImage>,
     active: ActiveController,
 }
@@ -75,7 +78,9 @@ struct Watcher {
 /// Why a connection to a broker cannot prove its exit.
 #[derive(Debug, thiserror::Error)]
 enum Unwatchable {
-    #[error("it has no listener without SASL")]
+    #[error(
+        "all its listeners use SASL, and this node has no credentials for the inter-broker one"
+    )]
     NoListener,
     #[error("it runs Apache Kafka or an earlier release")]
     NoCheck,
@@ -223,14 +228,19 @@ impl Watcher {
         broker: &'a BrokerRegistration,
     ) -> Option<(&'a Endpoint, NodeConnector)> {
         let inter_broker = &self.options.startup_config().endpoints.inter_broker;
-        let uses_tls = |it: &Endpoint| it.security_protocol == SecurityProtocol::Ssl.id();
+        let protocol = |it: &Endpoint| SecurityProtocol::from_id(it.security_protocol);
+        let uses_tls = |it: &Endpoint| protocol(it).is_some_and(SecurityProtocol::uses_tls);
         let usable = broker
             .endpoints
             .iter()
-            .filter(|it| uses_tls(it) || it.security_protocol == SecurityProtocol::Plaintext.id());
-        let endpoint = usable.min_by_key(|it| (it.name != *inter_broker, uses_tls(it)))?;
+            .filter_map(|it| match protocol(it)?.uses_sasl() {
+                true => Some((it, Some(self.sasl.login(&it.name)?))),
+                false => Some((it, None)),
+            });
+        let (endpoint, login) =
+            usable.min_by_key(|(it, _)| (it.name != *inter_broker, uses_tls(it)))?;
         let connector = settings::connector_with(&self.options, &endpoint.name, uses_tls(endpoint));
-        Some((endpoint, connector))
+        Some((endpoint, connector.with_login(login)))
     }
 }
 

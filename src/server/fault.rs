@@ -5,6 +5,7 @@ use std::sync::Arc;
 use thiserror::Error;
 
 use super::{dirs, preflight};
+use crate::config::ConfigError;
 use crate::quorum;
 use crate::security::tls::TlsError;
 
@@ -29,6 +30,11 @@ pub(crate) enum Fault {
     },
     #[error("listener {listener} cannot use TLS: {source}")]
     Tls { listener: String, source: TlsError },
+    #[error("listener {listener} cannot use SASL: {source}")]
+    Sasl {
+        listener: String,
+        source: ConfigError,
+    },
     #[error("the worker threads for connections cannot start: {0}")]
     Threads(std::io::Error),
     #[error("the controller rejected this broker: {0}")]

@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use tracing::info;
 
+use super::credentials::MetadataCredentials;
 use super::fault::Fault;
 use super::parts::NodeParts;
 use crate::api::ApiDispatcher;
 use crate::config::{BrokerConfig, Endpoint as Address, SecurityProtocol};
 use crate::metadata::record::Endpoint;
+use crate::net::authenticate::Authentication;
 use crate::net::budget::RequestBudget;
 use crate::net::listener::{Listener, ListenerGroup};
 use crate::net::registry::Connections;
@@ -87,6 +89,7 @@ impl BoundListeners {
                 .spawn_idle_closer(Duration::from_millis(idle_ms), tasks);
         }
         let dispatcher = Arc::new(dispatcher);
+        let stored = Arc::new(stored_credentials(node, self.kind));
         for BoundListener {
             socket,
             address,
@@ -102,10 +105,30 @@ impl BoundListeners {
                 dispatcher.clone(),
                 group.clone(),
                 node.tls.get(&endpoint.listener),
+                node.sasl
+                    .listener(&endpoint.listener)
+                    .map(|sasl| Authentication {
+                        sasl: sasl.clone(),
+                        stored: stored.clone(),
+                    }),
                 tasks,
             );
         }
         Ok(())
+    }
+}
+
+/// Each role checks logins with the metadata that its handlers use.
+fn stored_credentials(node: &NodeParts, kind: ListenerKind) -> MetadataCredentials {
+    let (metadata, before_election) = match kind {
+        ListenerKind::Broker => (node.applied.subscribe(), None),
+        ListenerKind::Controller => (node.quorum.image(), node.users_on_disk.clone()),
+    };
+    MetadataCredentials {
+        metadata,
+        options: node.options.clone(),
+        cluster_id: node.cluster_id.clone(),
+        before_election,
     }
 }
 

@@ -3,6 +3,8 @@
 //! - `node`: starts all parts of this process in order, and stops them in reverse.
 //! - `parts`: what both roles share.
 //! - `listeners`: their sockets.
+//! - `authentication`: the SASL settings of listeners and of connections to other nodes.
+//! - `credentials`: the users and delegation tokens of the metadata, for logins.
 //! - `fault`: why a start fails.
 //! - `broker`: starts and stops the broker.
 //! - `controller`: runs the active controller while this node leads the quorum.
@@ -21,8 +23,10 @@
 //! - `settings`: derives the settings of the quorum and the controller from the options.
 
 mod assignments;
+mod authentication;
 mod broker;
 pub(crate) mod controller;
+mod credentials;
 mod dirs;
 mod exit_watch;
 mod fault;
@@ -39,3 +43,5 @@ mod registration;
 mod settings;
 mod shared_addresses;
 mod unsupported;
+
+pub(crate) use self::authentication::load_login;

@@ -6,11 +6,14 @@ use std::sync::Arc;
 use tokio::net::TcpListener;
 use tracing::{error, info};
 
+use super::authentication::NodeSasl;
 use super::broker::Broker;
+use super::credentials::{self, UsersOnDisk};
 use super::fault::Fault;
 use super::listeners::BoundListeners;
 use super::metrics::{self, Metrics};
 use super::parts::NodeParts;
+use super::preflight::StartPlan;
 use super::publish::Publisher;
 use super::{controller, dirs, preflight, registration, settings, unsupported};
 use crate::base::NodeId;
@@ -20,6 +23,8 @@ use crate::config::options::Options;
 use crate::log::dirs::LogDirs;
 use crate::log::dirs::log_dir::LockedDir;
 use crate::log::layout::LOCK;
+use crate::metadata::bootstrap;
+use crate::metadata::record::Record;
 use crate::os::disk::Disk;
 use crate::os::random;
 use crate::os::tasks::{Tasks, WorkerPool};
@@ -49,6 +54,17 @@ impl Node {
         let plan = preflight::check(&config)?;
         let tls = TlsListeners::load(&config);
         let tls = tls.map_err(|(listener, source)| Fault::Tls { listener, source })?;
+        let sasl = NodeSasl::load(&config, plan.membership.is_only_voter())?;
+        let first_records = first_records(&config, &plan)?;
+        let mut of_controller = config.endpoints.controllers.iter();
+        let needs_users = !plan.membership.is_only_voter()
+            && of_controller.any(|it| {
+                sasl.listener(&it.listener)
+                    .is_some_and(|it| it.uses_scram())
+            });
+        let users_on_disk =
+            needs_users.then(|| UsersOnDisk::read(&plan.metadata_dir, &first_records));
+        let users_on_disk = users_on_disk.transpose()?.map(Arc::new);
         let broker_listeners = BoundListeners::bind(&config, ListenerKind::Broker).await?;
         let controller_listeners = BoundListeners::bind(&config, ListenerKind::Controller).await?;
         let metrics_listener = bind_metrics(metrics_address).await?;
@@ -57,11 +73,12 @@ impl Node {
         let workers = WorkerPool::start("connections").map_err(Fault::Threads)?;
         let (roles, tasks, listener_tasks) = (config.roles, Tasks::new(), Tasks::new());
         tls.watch_files(&tasks);
+        sasl.start(&tasks);
 
         let options = Arc::new(Options::new(config));
         let endpoints = controller_listeners.advertised.clone();
         let settings =
-            settings::quorum_settings(&options, &opened, &plan).with_endpoints(&endpoints);
+            settings::quorum_settings(&options, &sasl, &opened, &plan).with_endpoints(&endpoints);
         let connector = settings.connector.clone();
         let quorum = Quorum::start(settings, Disk, &tasks, None).await?;
         let lock_id = Disk.lock_id(&plan.metadata_dir.join(LOCK));
@@ -74,6 +91,8 @@ impl Node {
             lock_id,
             options,
             tls,
+            sasl,
+            users_on_disk,
             quorum: quorum.clone(),
             applied: Default::default(),
             workers,
@@ -87,12 +106,8 @@ impl Node {
         };
         let mut registered = None;
         if roles.controller {
-            let started = controller::start(
-                &parts,
-                plan.bootstrap_records,
-                controller_listeners,
-                &listener_tasks,
-            );
+            let started =
+                controller::start(&parts, first_records, controller_listeners, &listener_tasks);
             route.local = Some(
                 parts
                     .tasks
@@ -174,6 +189,15 @@ impl Node {
         drop(self.locks);
         info!("[{role}Server id={}] shut down completed", self.parts.id);
     }
+}
+
+/// The first records of a new cluster: those of `format`, or the defaults with the users of variables.
+fn first_records(config: &BrokerConfig, plan: &StartPlan) -> Result<Vec<Record>, Fault> {
+    if let Some(formatted) = &plan.bootstrap_records {
+        return Ok(formatted.clone());
+    }
+    let users = credentials::first_users(config).map_err(|why| Fault::Option(why.message))?;
+    Ok([bootstrap::default_feature_records(), users].concat())
 }
 
 /// Why the tasks of a starting node have stopped.

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
+use super::authentication::NodeSasl;
+use super::credentials::UsersOnDisk;
 use crate::api::context::NodeServices;
 use crate::base::{LockId, NodeId, Uuid};
 use crate::config::Membership;
@@ -22,6 +24,9 @@ pub(super) struct NodeParts {
     pub(super) lock_id: Option<LockId>,
     pub(super) options: Arc<Options>,
     pub(super) tls: TlsListeners,
+    pub(super) sasl: NodeSasl,
+    /// Set on a voter whose listener accepts SCRAM.
+    pub(super) users_on_disk: Option<Arc<UsersOnDisk>>,
     pub(super) quorum: QuorumView,
     /// The metadata that all parts of this node have applied.
     pub(super) applied: watch::Sender<PublishedImage>,

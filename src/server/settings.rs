@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::authentication::NodeSasl;
 use super::dirs::OpenedDirectories;
 use super::option_rules::OptionRules;
 use super::parts::NodeParts;
@@ -20,6 +21,7 @@ use crate::{controller, quorum};
 /// The settings of the quorum.
 pub(super) fn quorum_settings(
     options: &Arc<Options>,
+    sasl: &NodeSasl,
     opened: &OpenedDirectories,
     plan: &StartPlan,
 ) -> quorum::Settings {
@@ -48,7 +50,7 @@ pub(super) fn quorum_settings(
             .collect(),
         is_voter: config.roles.controller,
         was_formatted: plan.bootstrap_records.is_some(),
-        connector: connector(options, controller_listener(config)),
+        connector: connector(options, sasl, controller_listener(config)),
         segment_bytes: u64::try_from(config.metadata_log_segment_bytes).unwrap_or(1 << 30),
         bytes_between_snapshots: u64::try_from(
             config.metadata_log_max_record_bytes_between_snapshots,
@@ -80,16 +82,17 @@ pub(super) fn controller_listener(config: &BrokerConfig) -> &str {
 }
 
 /// Connects to the listener with this name on other nodes.
-pub(super) fn connector(options: &Arc<Options>, listener: &str) -> NodeConnector {
+pub(super) fn connector(options: &Arc<Options>, sasl: &NodeSasl, listener: &str) -> NodeConnector {
     let protocol = options.startup_config().endpoints.protocol(listener);
     connector_with(
         options,
         listener,
         protocol.is_some_and(SecurityProtocol::uses_tls),
     )
+    .with_login(sasl.login(listener))
 }
 
-/// The same for a listener whose protocol this node's options need not name.
+/// The same without a login, for a listener whose protocol this node's options need not name.
 pub(super) fn connector_with(
     options: &Arc<Options>,
     listener: &str,

@@ -1,12 +1,10 @@
 //! Warnings at the start about requested features that this release does not support, with the
 //! consequences. Options that would be dangerous to ignore are rejected.
 
-use std::collections::BTreeSet;
-
 use tracing::warn;
 
 use super::fault::Fault;
-use crate::config::{BrokerConfig, SecurityProtocol};
+use crate::config::BrokerConfig;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::metadata::image::quotas::QuotaEntity;
@@ -17,24 +15,6 @@ const MAX_NAMES: usize = 10;
 
 /// Rejects options that need SASL or access control.
 pub(super) fn check_options(config: &BrokerConfig) -> Result<(), Fault> {
-    let endpoints = &config.endpoints;
-    let own = endpoints.listeners.iter().chain(&endpoints.controllers);
-    let of_controllers = endpoints
-        .controller_names
-        .first()
-        .filter(|_| !config.roles.controller);
-    for listener in own.map(|it| &it.listener).chain(of_controllers) {
-        let protocol = endpoints.protocol(listener);
-        if !matches!(
-            protocol,
-            Some(SecurityProtocol::Plaintext | SecurityProtocol::Ssl)
-        ) {
-            return Err(Fault::Option(format!(
-                "listener {listener} asks for {}: this release serves PLAINTEXT and SSL only",
-                protocol.map_or("an unknown protocol", SecurityProtocol::name),
-            )));
-        }
-    }
     check_authorizer(config)
 }
 
@@ -127,21 +107,6 @@ fn unsupported_metadata(image: &MetadataImage) -> Vec<String> {
             join_names(limits)
         ));
     }
-    let users: BTreeSet<&str> = image.scram.iter().map(|one| one.name.as_str()).collect();
-    if !users.is_empty() {
-        notices.push(format!(
-            "SCRAM credentials are not checked: clients connect without a password, and nobody \
-             can log in as {}",
-            join_names(users.into_iter().map(str::to_owned))
-        ));
-    }
-    let tokens = image.tokens.sorted().len();
-    if tokens > 0 {
-        notices.push(format!(
-            "delegation tokens are not supported: clients cannot log in with the {tokens} of this \
-             cluster"
-        ));
-    }
     let tiered = image
         .configs
         .sorted()
@@ -183,10 +148,7 @@ fn join_names(names: impl ExactSizeIterator<Item = String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::record::{
-        ClientQuotaRecord, ConfigRecord, DelegationTokenRecord, QuotaEntityPart, Record,
-        UserScramCredentialRecord,
-    };
+    use crate::metadata::record::{ClientQuotaRecord, ConfigRecord, QuotaEntityPart, Record};
 
     fn image(records: impl IntoIterator<Item = Record>) -> MetadataImage {
         let mut image = MetadataImage::default();
@@ -242,29 +204,16 @@ mod tests {
     }
 
     #[test]
-    fn credentials_tokens_and_tiered_topics_have_a_line_each() {
-        let scram = |mechanism| {
-            Record::UserScramCredential(UserScramCredentialRecord {
-                name: "alice".to_owned(),
-                mechanism,
-                ..Default::default()
-            })
-        };
-        let token = Record::DelegationToken(DelegationTokenRecord {
-            token_id: "t".to_owned(),
-            ..Default::default()
-        });
+    fn tiered_topics_have_a_line() {
         let tiered = Record::Config(ConfigRecord {
             resource_type: ResourceType::Topic.code(),
             resource_name: "archive".to_owned(),
             name: "remote.storage.enable".to_owned(),
             value: Some("true".to_owned()),
         });
-        let notices = unsupported_metadata(&image([scram(1), scram(2), token, tiered]));
-        assert_eq!(notices.len(), 3, "{notices:?}");
-        assert!(notices[0].ends_with("log in as alice"), "{notices:?}");
-        assert!(notices[1].contains("the 1 of this cluster"), "{notices:?}");
-        assert!(notices[2].ends_with("from archive"), "{notices:?}");
+        let notices = unsupported_metadata(&image([tiered]));
+        assert_eq!(notices.len(), 1, "{notices:?}");
+        assert!(notices[0].ends_with("from archive"), "{notices:?}");
     }
 
     #[test]

@@ -14,6 +14,7 @@ use super::topics::TOPIC;
 use super::world::World;
 use crate::base::Backoff;
 use crate::client::Connection;
+use crate::client::Security;
 use crate::os::{clock, sim};
 use crate::protocol::error::ErrorCode;
 
@@ -79,7 +80,9 @@ impl Client {
             Some(connection) => connection,
             None => {
                 let host = self.world.cluster.node(node).host.ip().to_string();
-                let opened = Connection::open((&host, port), None, "sim", REQUEST_TIMEOUT).await;
+                let security = Security::default();
+                let opened =
+                    Connection::open((&host, port), &security, "sim", REQUEST_TIMEOUT).await;
                 opened.inspect_err(|error| debug!(%error)).ok()?
             }
         };

@@ -161,6 +161,9 @@ impl From<ClientError> for Exception {
                 "org.apache.kafka.common.errors.SslAuthenticationException",
                 "SSL handshake failed",
             ),
+            ClientError::LoginFailed { code, message, .. } => {
+                Self::from_code(code.code(), Some(&message))
+            }
             ClientError::NotConnected { .. }
             | ClientError::Disconnected { .. }
             | ClientError::TimedOut { .. }

@@ -7,11 +7,14 @@ use std::time::Duration;
 
 use super::exception::Exception;
 use super::options::{OptionSpec, Options};
-use crate::client::{Cluster, ClusterOptions};
+use crate::client::{Cluster, ClusterOptions, Security};
 use crate::config::listeners::SecurityProtocol;
+use crate::config::sasl::SaslOptions;
 use crate::config::tls::TlsOptions;
-use crate::config::{encoding, properties};
+use crate::config::{ConfigError, encoding, properties, system_properties};
 use crate::os::disk::Disk;
+use crate::security::sasl::java;
+use crate::security::sasl::login::Login;
 use crate::security::tls;
 
 pub(super) const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::with_value(
@@ -124,7 +127,7 @@ impl ClientProperties {
         Ok(())
     }
 
-    /// Connects to the cluster. The protocol must be PLAINTEXT or SSL.
+    /// Connects to the cluster.
     pub(super) async fn connect(
         &self,
         bootstrap_servers: &str,
@@ -132,19 +135,17 @@ impl ClientProperties {
     ) -> Result<Cluster, Exception> {
         self.check_numbers()?;
         let protocol = self.get("security.protocol").unwrap_or("PLAINTEXT");
-        let tls = match SecurityProtocol::from_name(protocol) {
-            Some(SecurityProtocol::Plaintext) => None,
-            Some(SecurityProtocol::Ssl) => Some(self.tls_config()?),
-            Some(SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl) | None => {
-                return Err(Exception::new(
-                    "org.apache.kafka.common.config.ConfigException",
-                    format!("security.protocol={protocol} is not supported by this tool"),
-                ));
-            }
+        let protocol = SecurityProtocol::from_name(protocol).ok_or_else(|| {
+            let why = "String must be one of (case insensitive): SASL_SSL, PLAINTEXT, SSL, SASL_PLAINTEXT";
+            invalid_value("security.protocol", protocol, why)
+        })?;
+        let security = Security {
+            tls: protocol.uses_tls().then(|| self.tls_config()).transpose()?,
+            login: protocol.uses_sasl().then(|| self.login()).transpose()?,
         };
         let options = ClusterOptions {
             bootstrap_servers: bootstrap_servers.to_owned(),
-            tls,
+            security,
             client_id: self.get("client.id").unwrap_or(client_id).to_owned(),
             request_timeout: Duration::from_millis(
                 self.number("request.timeout.ms", REQUEST_TIMEOUT_MS),
@@ -154,6 +155,30 @@ impl ClientProperties {
             ),
         };
         Ok(Cluster::connect(options).await?)
+    }
+
+    /// Reads the options `sasl.*`, and the JAAS file that `KAFKA_OPTS` names.
+    fn login(&self) -> Result<Arc<Login>, Exception> {
+        let failed = |why: ConfigError| {
+            Exception::new("org.apache.kafka.common.KafkaException", why.message)
+        };
+        let variable = std::env::var(system_properties::VARIABLE).unwrap_or_default();
+        let mut properties = system_properties::parse(&variable);
+        // In a container, the variable names the file of the broker, which a tool may not need.
+        if self
+            .get("sasl.jaas.config")
+            .is_some_and(|it| !it.is_empty())
+        {
+            properties.0.remove(system_properties::JAAS_FILE);
+        }
+        let java = java::read_environment(properties).map_err(failed)?;
+        let given = self.0.clone().into_iter().collect();
+        let options = SaslOptions::of_client(&given, &java).map_err(failed)?;
+        let login = Login::load(&options).map_err(failed)?;
+        match login.missing_credentials() {
+            Some(missing) => Err(failed(missing.clone())),
+            None => Ok(Arc::new(login)),
+        }
     }
 
     /// Reads the options `ssl.*`, and the key store and trust store that they name.

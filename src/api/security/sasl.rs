@@ -1,19 +1,25 @@
 //! SaslHandshake: versions 0-1. SaslAuthenticate: versions 0-2.
 //!
-//! This broker does not support SASL. As in Kafka, both fail with ILLEGAL_SASL_STATE and the
-//! connection stays open: Java clients then stop with a clear exception instead of reconnecting.
+//! `net/authenticate.rs` answers these during a login. They get here on a listener without SASL, or
+//! after the login. As in Kafka, both then fail with ILLEGAL_SASL_STATE and the connection stays
+//! open: Java clients stop with a clear exception instead of reconnecting.
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
+use kafka_protocol::protocol::Decodable;
 
 use crate::api::context::NodeContext;
-use crate::api::serve::Reply;
+use crate::api::serve::{EncodeResponse, Refuse, Reply};
+use crate::protocol::chunk::Chunks;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::header::RequestPrefix;
+use crate::protocol::request;
 
-/// Refuses to choose a SASL mechanism, since the listener has none.
+/// Refuses to choose a SASL mechanism outside of a login.
 pub(in crate::api) async fn handshake(
     _: NodeContext,
     _: Arc<SaslHandshakeRequest>,
@@ -21,11 +27,28 @@ pub(in crate::api) async fn handshake(
     Err(ErrorCode::IllegalSaslState.into())
 }
 
-/// Refuses to check credentials, since the listener requires none.
+/// Refuses to check credentials outside of a login.
 pub(in crate::api) async fn authenticate(
     _: NodeContext,
     _: Arc<SaslAuthenticateRequest>,
 ) -> Result<Reply<SaslAuthenticateResponse>, Refusal> {
     let message = "SaslAuthenticate request received after successful authentication";
     Err(Refusal::new(ErrorCode::IllegalSaslState, message))
+}
+
+/// Encodes the refusal of a request that has arrived in the middle of a login.
+pub(in crate::api) fn encode_refusal<R>(
+    prefix: RequestPrefix,
+    body: &Bytes,
+    refusal: &Refusal,
+) -> Option<Chunks>
+where
+    R: Decodable + Refuse<Response: EncodeResponse>,
+{
+    let version = prefix.api_version;
+    let request = request::decode::<R>(body, version).ok();
+    let response = request
+        .filter(R::expects_response)?
+        .refuse(version, refusal);
+    response.encode_frame(prefix.correlation_id, version).ok()
 }

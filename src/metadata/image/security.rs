@@ -57,6 +57,16 @@ impl Scram {
         self.0.contains_key(&(mechanism, user.to_owned()))
     }
 
+    pub(crate) fn get(&self, mechanism: i8, user: &str) -> Option<&UserScramCredentialRecord> {
+        self.0.get(&(mechanism, user.to_owned())).map(Arc::as_ref)
+    }
+
+    /// The credential with the first name among those of a mechanism.
+    pub(crate) fn first(&self, mechanism: i8) -> Option<&UserScramCredentialRecord> {
+        let (_, first) = self.0.range((mechanism, String::new())..).next()?;
+        (first.mechanism == mechanism).then_some(first)
+    }
+
     pub(super) fn set_credential(&mut self, record: &UserScramCredentialRecord) {
         let key = (record.mechanism, record.name.clone());
         Arc::make_mut(&mut self.0).insert(key, Arc::new(record.clone()));

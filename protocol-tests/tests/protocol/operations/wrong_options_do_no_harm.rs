@@ -279,7 +279,7 @@ fn unresolved_and_foreign_options_that_endanger_data_or_access_are_refused() {
             "KAFKA_SSL_CLIENT_AUHT=required",
             "resembles ssl.client.auth",
         ),
-        (sasl, "asks for SASL_PLAINTEXT"),
+        (sasl, "GSSAPI (Kerberos), the default"),
         ("KAFKA_CLIENT_USERS=ann", "without a password"),
         (
             "KAFKA_ZOOKEEPER_CONNECT=127.0.0.1:1 KAFKA_DEFAULT_REPLICATION_FACTOR=3",

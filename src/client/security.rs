@@ -1,0 +1,29 @@
+//! TLS and SASL of a connection, and when it must log in again (KIP-368).
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::security::sasl::login::Login;
+
+/// How a connection protects itself and proves its identity.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Security {
+    pub(crate) tls: Option<Arc<rustls::ClientConfig>>,
+    pub(crate) login: Option<Arc<Login>>,
+}
+
+/// A session that the broker ends unless the connection logs in again.
+#[derive(Debug)]
+pub(super) struct Renewal {
+    pub(super) login: Arc<Login>,
+    pub(super) due: Instant,
+}
+
+impl Renewal {
+    /// Returns `None` for a session without an end. Kafka's clients renew after 85 % to 95 %.
+    pub(super) fn of(login: Arc<Login>, began: Instant, lifetime_ms: i64) -> Option<Box<Self>> {
+        let lifetime_ms = u64::try_from(lifetime_ms).ok().filter(|ms| *ms > 0)?;
+        let due = began.checked_add(Duration::from_millis(lifetime_ms).mul_f64(0.85))?;
+        Some(Box::new(Self { login, due }))
+    }
+}

@@ -1,0 +1,386 @@
+//! The SASL login of a connection, and its repetition before the session ends (KIP-368). No other
+//! request reaches a handler meanwhile. The order and the responses are those of Kafka's
+//! `SaslServerAuthenticator`.
+//!
+//! | state | expected | anything else |
+//! |---|---|---|
+//! | new connection | ApiVersions, at most once with success; SaslHandshake | closes the connection |
+//! | after SaslHandshake v0 | the mechanism's messages, without headers | is such a message |
+//! | after SaslHandshake v1 | SaslAuthenticate | gets ILLEGAL_SASL_STATE, and closes |
+
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::{BufMut, Bytes, BytesMut};
+use kafka_protocol::messages::{
+    ApiVersionsRequest, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
+    SaslHandshakeResponse,
+};
+use kafka_protocol::protocol::{Encodable, HeaderVersion, Request, StrBytes};
+use tracing::{debug, warn};
+
+use super::receive::{self, Socket};
+use super::{EncodedReply, Service};
+use crate::os::clock;
+use crate::os::log_limit::LogLimit;
+use crate::protocol::chunk::{Chunk, Chunks};
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::header::{self, RequestPrefix};
+use crate::protocol::request;
+use crate::security::principal::Principal;
+use crate::security::sasl::credentials::StoredCredentials;
+use crate::security::sasl::listener::{EnabledMechanism, ListenerSasl};
+use crate::security::sasl::step::{Identity, Rejection, Step};
+use crate::security::session::Session;
+
+/// The time that a client has for a login. Kafka limits it by `connections.max.idle.ms` only.
+pub(super) const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The least time between the beginnings of two re-authentications, as in Kafka.
+const RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(1);
+
+/// The largest misplaced request that is decoded for its refusal, which can be many times larger.
+const REFUSED_REQUEST_BYTES_MAX: usize = 4 << 10;
+
+/// What a listener with SASL needs for logins.
+pub(crate) struct Authentication {
+    pub(crate) sasl: Arc<ListenerSasl>,
+    pub(crate) stored: Arc<dyn StoredCredentials>,
+}
+
+/// A session that ends unless its client logs in again.
+pub(super) struct LimitedSession {
+    mechanism: &'static str,
+    end: Instant,
+    last_renewal: Option<Instant>,
+}
+
+/// What a request means to a [`LimitedSession`].
+#[derive(PartialEq, Eq)]
+pub(super) enum Admission {
+    Execute,
+    Reauthenticate,
+    Expired,
+}
+
+impl LimitedSession {
+    pub(super) fn admit(&self, frame: &[u8]) -> Admission {
+        let now = clock::now();
+        let may_renew = |last: Instant| now >= last + RENEWAL_INTERVAL_MIN;
+        if frame.starts_with(&SaslHandshakeRequest::KEY.to_be_bytes())
+            && self.last_renewal.is_none_or(may_renew)
+        {
+            Admission::Reauthenticate
+        } else if now > self.end {
+            Admission::Expired
+        } else {
+            Admission::Execute
+        }
+    }
+}
+
+/// The first frame of a re-authentication, and the session that it continues.
+pub(super) struct Renewal {
+    pub(super) handshake: Bytes,
+    pub(super) previous: Box<LimitedSession>,
+}
+
+pub(super) struct LoggedIn {
+    pub(super) principal: Principal,
+    pub(super) limit: Option<Box<LimitedSession>>,
+}
+
+pub(super) enum LoginFailure {
+    /// The client closed the connection, or the socket failed.
+    Disconnected(Option<io::Error>),
+    /// The refusal is logged, and the client has its response.
+    Refused,
+}
+
+impl From<io::Error> for LoginFailure {
+    fn from(error: io::Error) -> Self {
+        Self::Disconnected(Some(error))
+    }
+}
+
+/// One login on one connection.
+pub(super) struct Login<'a, S> {
+    pub(super) socket: Socket<'a>,
+    pub(super) service: &'a S,
+    pub(super) authentication: &'a Authentication,
+    pub(super) session: &'a Arc<Session>,
+    pub(super) log_limit: &'a LogLimit,
+    /// The mechanism that the client has chosen so far.
+    pub(super) mechanism: Option<&'static str>,
+    pub(super) is_logged: bool,
+}
+
+/// Where the response to a message goes; `None` after SaslHandshake v0.
+type Framing = Option<RequestPrefix>;
+
+impl<'a, S: Service> Login<'a, S> {
+    pub(super) async fn run(mut self, renewal: Option<Renewal>) -> Result<LoggedIn, LoginFailure> {
+        tokio::select! {
+            biased;
+            () = clock::sleep(LOGIN_TIMEOUT) => {}
+            result = self.log_in(renewal) => return result,
+        }
+        let seconds = LOGIN_TIMEOUT.as_secs();
+        Err(self.close(format!(
+            "the client has not logged in within {seconds} seconds"
+        )))
+    }
+
+    async fn log_in(&mut self, renewal: Option<Renewal>) -> Result<LoggedIn, LoginFailure> {
+        let began = clock::now();
+        let (handshake, previous) = match renewal {
+            Some(renewal) => (renewal.handshake, Some(renewal.previous.mechanism)),
+            None => (self.read_handshake().await?, None),
+        };
+        let (enabled, has_headers) = self.choose_mechanism(handshake).await?;
+        if let Some(previous) = previous.filter(|name| *name != enabled.name()) {
+            // Kafka confirms the mechanism, and closes the connection at the next request.
+            self.read_frame().await?;
+            let cause = format!("a session that began with {previous} cannot change its mechanism");
+            return Err(self.close(cause));
+        }
+        let exchanged = self.exchange(enabled, has_headers, previous.is_some());
+        let (framing, last_message, identity) = exchanged.await?;
+        let lifetime_ms = enabled.session_lifetime_ms(&identity);
+        let lifetime = lifetime_ms.map(|ms| Duration::from_millis(ms.unsigned_abs()));
+        let end = lifetime.and_then(|lifetime| clock::now().checked_add(lifetime));
+        let response = message_frame(framing, last_message, lifetime_ms.unwrap_or(0));
+        self.socket.write(response).await?;
+        let (listener, peer) = (&self.session.listener, self.session.peer);
+        let (mechanism, user) = (enabled.name(), identity.principal.name());
+        debug!(%listener, %peer, mechanism, user, lifetime_ms, "authenticated");
+        Ok(LoggedIn {
+            principal: identity.principal,
+            limit: end.map(|end| {
+                Box::new(LimitedSession {
+                    mechanism,
+                    end,
+                    last_renewal: previous.map(|_| began),
+                })
+            }),
+        })
+    }
+
+    /// Answers ApiVersions, and returns the frame of SaslHandshake.
+    async fn read_handshake(&mut self) -> Result<Bytes, LoginFailure> {
+        let mut has_versions = false;
+        loop {
+            let frame = self.read_frame().await?;
+            match RequestPrefix::parse(&frame).map(|prefix| prefix.api_key) {
+                Some(SaslHandshakeRequest::KEY) => return Ok(frame),
+                Some(ApiVersionsRequest::KEY) if !has_versions => {}
+                // The frame may be a password, so nothing of it is logged.
+                Some(_) | None => {
+                    return Err(self.close(
+                        "the client sent a request before SaslHandshake; this listener needs \
+                         security.protocol=SASL_PLAINTEXT or SASL_SSL",
+                    ));
+                }
+            }
+            let Ok(EncodedReply::Now(response)) = self.service.call(self.session, frame).await
+            else {
+                return Err(self.close("the ApiVersions request cannot be decoded"));
+            };
+            // The error code follows the size and the correlation id in every version.
+            has_versions =
+                matches!(&response[..], [Chunk::Bytes(it)] if it.get(8..10) == Some(&[0, 0]));
+            self.socket.write(response).await?;
+        }
+    }
+
+    /// Answers SaslHandshake. Returns the mechanism, and whether its messages are requests.
+    async fn choose_mechanism(
+        &mut self,
+        frame: Bytes,
+    ) -> Result<(&'a EnabledMechanism, bool), LoginFailure> {
+        let Some((prefix, request)) = decode::<SaslHandshakeRequest>(frame) else {
+            return Err(self.close("the SaslHandshake request cannot be decoded"));
+        };
+        let sasl = &*self.authentication.sasl;
+        let names = sasl.mechanism_names().map(StrBytes::from_static_str);
+        let response = SaslHandshakeResponse::default().with_mechanisms(names.collect());
+        let Some(enabled) = sasl.mechanism(&request.mechanism) else {
+            let name = request.mechanism.as_str();
+            let cause = format!("the mechanism {name:.40} is not in sasl.enabled.mechanisms");
+            let response = response.with_error_code(ErrorCode::UnsupportedSaslMechanism.code());
+            let response = response_frame(prefix, &response);
+            return Err(self.refuse(&Rejection::because(cause), response).await);
+        };
+        self.mechanism = Some(enabled.name());
+        self.socket.write(response_frame(prefix, &response)).await?;
+        Ok((enabled, prefix.api_version >= 1))
+    }
+
+    /// Exchanges the mechanism's messages, except for the last one of the server, which it returns.
+    async fn exchange(
+        &mut self,
+        enabled: &'a EnabledMechanism,
+        has_headers: bool,
+        is_renewal: bool,
+    ) -> Result<(Framing, Vec<u8>, Identity), LoginFailure> {
+        let mut exchange = enabled.begin(&*self.authentication.stored);
+        let (framing, rejection) = loop {
+            let (framing, message) = self.read_message(has_headers).await?;
+            match exchange.step(&message).await {
+                Step::Challenge(challenge) => {
+                    self.socket
+                        .write(message_frame(framing, challenge, 0))
+                        .await?;
+                }
+                Step::Accepted(_, new) if is_renewal && new.principal != self.session.principal => {
+                    break (framing, change_of_principal(&self.session.principal, &new));
+                }
+                Step::Accepted(message, identity) => return Ok((framing, message, identity)),
+                Step::Rejected(rejection) => break (framing, rejection),
+                Step::RejectedAfterChallenge(challenge, rejection) => {
+                    // The client may leave without an answer.
+                    self.log(&rejection);
+                    drop(message);
+                    self.socket
+                        .write(message_frame(framing, challenge, 0))
+                        .await?;
+                    break (self.read_message(has_headers).await?.0, rejection);
+                }
+            }
+        };
+        let message = rejection.message.clone().unwrap_or_else(|| {
+            let (again, name) = (if is_renewal { "re-" } else { "" }, enabled.name());
+            format!(
+                "Authentication failed during {again}authentication due to invalid credentials \
+                 with SASL mechanism {name}"
+            )
+        });
+        let response = SaslAuthenticateResponse::default()
+            .with_error_code(ErrorCode::SaslAuthenticationFailed.code())
+            .with_error_message(Some(StrBytes::from_string(message)));
+        let response = framing.map(|prefix| response_frame(prefix, &response));
+        Err(self.refuse(&rejection, response.unwrap_or_default()).await)
+    }
+
+    async fn read_message(&mut self, has_headers: bool) -> Result<(Framing, Bytes), LoginFailure> {
+        let frame = self.read_frame().await?;
+        if !has_headers {
+            return Ok((None, frame));
+        }
+        if let Some((prefix, request)) = decode::<SaslAuthenticateRequest>(frame.clone()) {
+            return Ok((Some(prefix), request.auth_bytes));
+        }
+        let refusal = Refusal::new(
+            ErrorCode::IllegalSaslState,
+            "Unexpected Kafka request during SASL authentication.",
+        );
+        let small = Some(frame).filter(|frame| frame.len() <= REFUSED_REQUEST_BYTES_MAX);
+        let response = small.and_then(|frame| self.service.refuse(frame, &refusal));
+        let cause = "the client sent something else than SaslAuthenticate during its login";
+        let rejection = Rejection::because(cause);
+        Err(self.refuse(&rejection, response.unwrap_or_default()).await)
+    }
+
+    /// These frames are outside the budget of requests, which strangers must not be able to use up.
+    async fn read_frame(&mut self) -> Result<Bytes, LoginFailure> {
+        let limit = self.authentication.sasl.frame_limit;
+        match self.socket.read_frame(limit).await? {
+            Ok(frame) => frame.ok_or(LoginFailure::Disconnected(None)),
+            Err(bad) => Err(self.close(receive::describe_bad_frame(bad))),
+        }
+    }
+
+    /// Sends the last response after `connection.failed.authentication.delay.ms`.
+    async fn refuse(&mut self, rejection: &Rejection, response: Chunks) -> LoginFailure {
+        self.log(rejection);
+        self.socket.release_buffer();
+        clock::sleep(self.authentication.sasl.failure_delay).await;
+        match self.socket.write(response).await {
+            Ok(()) => LoginFailure::Refused,
+            Err(error) => error.into(),
+        }
+    }
+
+    /// Ends the login without a response.
+    fn close(&mut self, cause: impl Into<String>) -> LoginFailure {
+        self.log(&Rejection::because(cause.into()));
+        LoginFailure::Refused
+    }
+
+    fn log(&mut self, rejection: &Rejection) {
+        if !std::mem::replace(&mut self.is_logged, true) {
+            log_failure(self.session, self.log_limit, self.mechanism, rejection);
+        }
+    }
+}
+
+/// Logs that the session of a client has ended before its latest request.
+pub(super) fn log_expiry(session: &Session, limit: &LogLimit, ended: &LimitedSession) {
+    let rejection = Rejection::because("the session has expired, and was not renewed");
+    let rejection = rejection.of_user(session.principal.name());
+    log_failure(session, limit, Some(ended.mechanism), &rejection);
+}
+
+fn log_failure(session: &Session, limit: &LogLimit, mechanism: Option<&str>, why: &Rejection) {
+    if let Some(line) = limit.admit() {
+        let Session { listener, peer, .. } = session;
+        let (user, cause) = (why.user.as_deref(), &*why.cause);
+        let omitted = line.omitted;
+        warn!(%listener, %peer, mechanism, user, cause, omitted, "Failed authentication");
+    }
+}
+
+fn change_of_principal(old: &Principal, new: &Identity) -> Rejection {
+    let [before, after] =
+        [old, &new.principal].map(|it| format!("{}.{:.1000}", it.kind(), it.name()));
+    let message =
+        format!("Cannot change principals during re-authentication from {before}: {after}");
+    Rejection::with_open_cause(message).of_user(new.principal.name())
+}
+
+/// Returns `None` unless the frame is a valid request of this type.
+fn decode<R: Request>(mut frame: Bytes) -> Option<(RequestPrefix, R)> {
+    let prefix = RequestPrefix::parse(&frame)?;
+    let version = prefix.api_version;
+    if prefix.api_key != R::KEY || !(R::VERSIONS.min..=R::VERSIONS.max).contains(&version) {
+        return None;
+    }
+    header::strip_request_header(&mut frame, R::header_version(version) >= 2).ok()?;
+    Some((prefix, request::decode(&frame, version).ok()?))
+}
+
+/// The frame with a message of the mechanism.
+fn message_frame(framing: Framing, message: Vec<u8>, session_lifetime_ms: i64) -> Chunks {
+    let Some(prefix) = framing else {
+        return with_size(&message);
+    };
+    let response = SaslAuthenticateResponse::default()
+        .with_auth_bytes(message.into())
+        .with_session_lifetime_ms(session_lifetime_ms);
+    response_frame(prefix, &response)
+}
+
+fn response_frame<T: Encodable + HeaderVersion>(request: RequestPrefix, response: &T) -> Chunks {
+    let (mut bytes, version) = (BytesMut::new(), request.api_version);
+    let is_flexible = T::header_version(version) >= 1;
+    header::put_response_header(&mut bytes, request.correlation_id, is_flexible);
+    let encoded = response.encode(&mut bytes, version);
+    encoded.map(|()| with_size(&bytes)).unwrap_or_default()
+}
+
+fn with_size(bytes: &[u8]) -> Chunks {
+    let mut frame = BytesMut::new();
+    frame.put_u32(
+        bytes
+            .len()
+            .try_into()
+            .expect("the messages of a login are short"),
+    );
+    frame.put_slice(bytes);
+    vec![Chunk::Bytes(frame.freeze())]
+}
+
+#[cfg(test)]
+#[path = "authenticate_test.rs"]
+mod tests;

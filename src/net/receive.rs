@@ -1,0 +1,103 @@
+//! Reads the bytes of a connection into its frame buffer, which holds no memory while it waits.
+
+use std::future::poll_fn;
+use std::io;
+use std::task::Poll;
+
+use bytes::Bytes;
+
+use super::buffers;
+use super::registry::ConnectionGuard;
+use super::transport::Transport;
+use crate::os::net::TcpStream;
+use crate::protocol::chunk::Chunks;
+use crate::protocol::frame::{BadFrame, FrameBuffer};
+
+/// A connection on which requests and responses alternate, as during a login.
+pub(super) struct Socket<'a> {
+    pub(super) guard: &'a ConnectionGuard,
+    pub(super) transport: &'a mut Transport,
+    pub(super) frames: &'a mut FrameBuffer,
+}
+
+impl Socket<'_> {
+    /// Returns `None` at the end of the stream.
+    pub(super) async fn read_frame(
+        &mut self,
+        limit: usize,
+    ) -> io::Result<Result<Option<Bytes>, BadFrame>> {
+        loop {
+            // A client that never lets the socket run dry must not keep the thread.
+            tokio::task::coop::consume_budget().await;
+            let size = match self.frames.next_frame_size(limit) {
+                Ok(size) => size,
+                Err(bad) => return Ok(Err(bad)),
+            };
+            // Memory is reserved only for bytes that have arrived.
+            if let Some(size) = size.filter(|size| self.frames.has_frame(*size)) {
+                return Ok(Ok(self.frames.take_frame(size)));
+            }
+            if read_available(self.guard.stream(), self.transport, self.frames).await? == 0 {
+                return Ok(Ok(None));
+            }
+            self.guard.record_activity();
+        }
+    }
+
+    pub(super) async fn write(&mut self, mut chunks: Chunks) -> io::Result<()> {
+        let stream = self.guard.stream();
+        if chunks.is_empty() || self.transport.try_write(stream, &mut chunks)? {
+            return Ok(());
+        }
+        Box::pin(self.transport.write_all(stream, &mut chunks, &|| {})).await
+    }
+
+    pub(super) fn release_buffer(&mut self) {
+        release_buffer(self.frames);
+    }
+}
+
+/// The reason to close a connection after an invalid frame.
+pub(super) fn describe_bad_frame(bad: BadFrame) -> String {
+    match bad {
+        // The size is the beginning of a TLS record: a handshake (22) of version 3.x.
+        BadFrame::TooLarge { size, .. } if size >> 16 == 0x1603 => {
+            "the client uses TLS, but this listener does not".to_owned()
+        }
+        BadFrame::TooLarge { .. } | BadFrame::NotPositive(_) => bad.to_string(),
+    }
+}
+
+/// Reads available bytes; returns their number, 0 at the end of the stream. The connection holds no
+/// read buffer while it waits for input.
+pub(super) async fn read_available(
+    stream: &TcpStream,
+    transport: &mut Transport,
+    frames: &mut FrameBuffer,
+) -> io::Result<usize> {
+    poll_fn(|cx| {
+        loop {
+            if !transport.has_received_data() {
+                let Poll::Ready(ready) = stream.poll_read_ready(cx) else {
+                    release_buffer(frames);
+                    return Poll::Pending;
+                };
+                ready?;
+            }
+            if frames.needs_larger_buffer() {
+                frames.replace_buffer(buffers::take_read_buffer());
+            }
+            match transport.try_receive(stream, &mut frames.writable_space()) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                read => return Poll::Ready(read),
+            }
+        }
+    })
+    .await
+}
+
+pub(super) fn release_buffer(frames: &mut FrameBuffer) {
+    if let Some(buffer) = frames.release_buffer() {
+        buffers::return_read_buffer(buffer);
+    }
+}

@@ -1,0 +1,116 @@
+//! The SASL settings of a node: of its listeners, and for its connections to other nodes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tracing::warn;
+
+use super::fault::Fault;
+use crate::config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
+use crate::config::{BrokerConfig, ConfigError, SecurityProtocol};
+use crate::os::tasks::Tasks;
+use crate::security::sasl::java;
+use crate::security::sasl::listener::ListenerSasl;
+use crate::security::sasl::login::Login;
+
+/// Both maps have the names of listeners as keys.
+#[derive(Clone, Default)]
+pub(super) struct NodeSasl {
+    listeners: BTreeMap<String, Arc<ListenerSasl>>,
+    logins: BTreeMap<String, Arc<Login>>,
+}
+
+impl NodeSasl {
+    /// Reads no file unless a listener uses SASL. `is_only_voter` means that the node never
+    /// connects to a controller.
+    pub(super) fn load(config: &BrokerConfig, is_only_voter: bool) -> Result<Self, Fault> {
+        let endpoints = &config.endpoints;
+        let uses_sasl = |name: &&String| {
+            endpoints
+                .protocol(name)
+                .is_some_and(SecurityProtocol::uses_sasl)
+        };
+        let own = endpoints.listeners.iter().chain(&endpoints.controllers);
+        let own: Vec<_> = own.map(|it| &it.listener).filter(uses_sasl).collect();
+        let of_controllers = endpoints.controller_names.first().filter(uses_sasl);
+        let mut sasl = Self::default();
+        let Some(first) = own.first().copied().or(of_controllers) else {
+            return Ok(sasl);
+        };
+        let java =
+            java::read_environment(config.system_properties.clone()).map_err(fault(first))?;
+        for name in own {
+            let listener = ListenerSasl::load(config, &java, name).map_err(fault(name))?;
+            sasl.listeners.insert(name.clone(), Arc::new(listener));
+        }
+        if let Some(name) = Some(&endpoints.inter_broker).filter(uses_sasl) {
+            let option = "sasl.mechanism.inter.broker.protocol";
+            match load_login(config, &java, name, option) {
+                Ok(login) => sasl.add_inter_broker_login(config, name, login, is_only_voter),
+                Err(error) if config.roles.broker => return Err(fault(name)(error)),
+                // A controller connects to brokers only to detect their exit sooner.
+                Err(_) => {}
+            }
+        }
+        if let Some(name) = of_controllers.filter(|_| !is_only_voter) {
+            let option = "sasl.mechanism.controller.protocol";
+            let login = load_login(config, &java, name, option).map_err(fault(name))?;
+            if let Some(missing) = login.missing_credentials() {
+                return Err(fault(name)(missing.clone()));
+            }
+            sasl.logins.insert(name.clone(), Arc::new(login));
+        }
+        Ok(sasl)
+    }
+
+    fn add_inter_broker_login(
+        &mut self,
+        config: &BrokerConfig,
+        listener: &str,
+        login: Login,
+        is_only_voter: bool,
+    ) {
+        match login.missing_credentials() {
+            Some(_) if !config.roles.broker => return,
+            Some(cause) if !is_only_voter => {
+                warn!(listener, %cause, "this broker cannot log in at other brokers to replicate");
+            }
+            Some(_) | None => {}
+        }
+        self.logins.insert(listener.to_owned(), Arc::new(login));
+    }
+
+    /// Starts the tasks that keep the keys of tokens current.
+    pub(super) fn start(&self, tasks: &Tasks) {
+        self.listeners.values().for_each(|it| it.start(tasks));
+    }
+
+    pub(super) fn listener(&self, name: &str) -> Option<&Arc<ListenerSasl>> {
+        self.listeners.get(name)
+    }
+
+    /// The credentials for the listener with this name on other nodes.
+    pub(super) fn login(&self, listener: &str) -> Option<Arc<Login>> {
+        self.logins.get(listener).cloned()
+    }
+}
+
+/// The login for a listener of other nodes, with the mechanism that `option` names.
+pub(crate) fn load_login(
+    config: &BrokerConfig,
+    java: &JavaEnvironment,
+    listener: &str,
+    option: &str,
+) -> Result<Login, ConfigError> {
+    let mechanism = SaslMechanism::parse(option, &config.value_text(option).unwrap_or_default())?;
+    Login::load(&SaslOptions::of_listener(
+        config, java, listener, mechanism,
+    )?)
+}
+
+fn fault(listener: &str) -> impl FnOnce(ConfigError) -> Fault {
+    |source| Fault::Sasl {
+        listener: listener.to_owned(),
+        source,
+    }
+}

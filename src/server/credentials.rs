@@ -1,0 +1,143 @@
+//! The SCRAM users and delegation tokens of the metadata, for logins.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use crate::config::bitnami_users::BitnamiUsers;
+use crate::config::options::Options;
+use crate::config::{BrokerConfig, ConfigError};
+use crate::metadata::image::MetadataImage;
+use crate::metadata::image::security::Scram;
+use crate::metadata::record::{Record, UserScramCredentialRecord};
+use crate::metadata::version::METADATA_VERSION;
+use crate::os::disk::Disk;
+use crate::os::random;
+use crate::quorum::{self, MetadataCopy, PublishedImage};
+use crate::security::sasl::credentials::{DelegationToken, ScramCredential, StoredCredentials};
+use crate::security::scram::{DEFAULT_ITERATIONS, Keys, Mechanism};
+use crate::security::token;
+
+pub(super) struct MetadataCredentials {
+    pub(super) metadata: watch::Receiver<PublishedImage>,
+    pub(super) options: Arc<Options>,
+    pub(super) cluster_id: String,
+    pub(super) before_election: Option<Arc<UsersOnDisk>>,
+}
+
+/// The users that a voter has stored when it starts.
+///
+/// Voters must log in at each other before they can commit anything, so with SCRAM a quorum of
+/// Apache Kafka never forms (KAFKA-15513). Here these users count until a leader commits more.
+pub(super) struct UsersOnDisk {
+    users: Scram,
+    committed_offset: i64,
+}
+
+impl UsersOnDisk {
+    /// Reads the metadata log; without metadata in it, the users are those of the first records.
+    pub(super) fn read(dir: &Path, first_records: &[Record]) -> Result<Self, quorum::Fault> {
+        let mut copy = MetadataCopy::read(Disk, dir)?;
+        if !is_bootstrapped(&copy.image) {
+            let users = first_records.iter();
+            for record in users.filter(|it| matches!(it, Record::UserScramCredential(_))) {
+                // A credential contradicts no other record.
+                let _ = copy.image.replay(record);
+            }
+        }
+        Ok(Self {
+            users: copy.image.scram,
+            committed_offset: copy.committed_offset,
+        })
+    }
+}
+
+impl MetadataCredentials {
+    fn users(&self) -> Scram {
+        let published = self.metadata.borrow();
+        let on_disk = self.before_election.as_ref().filter(|on_disk| {
+            published.end_offset <= on_disk.committed_offset || !is_bootstrapped(&published.image)
+        });
+        on_disk
+            .map_or(&published.image.scram, |it| &it.users)
+            .clone()
+    }
+}
+
+impl StoredCredentials for MetadataCredentials {
+    fn user(&self, mechanism: Mechanism, name: &str) -> Option<ScramCredential> {
+        self.users().get(mechanism as i8, name).map(credential)
+    }
+
+    fn any_user(&self, mechanism: Mechanism) -> Option<ScramCredential> {
+        self.users().first(mechanism as i8).map(credential)
+    }
+
+    fn token(&self, id: &str) -> Option<DelegationToken> {
+        let secret = token::secret(self.options.startup_config())?.reveal();
+        let image = self.metadata.borrow().image.clone();
+        let record = image.tokens.get(id)?;
+        Some(DelegationToken {
+            owner: record.owner.parse().ok()?,
+            expiry_ms: record.expiration_timestamp.min(record.max_timestamp),
+            hmac: token::hmac(secret, id),
+        })
+    }
+
+    fn cluster_id(&self) -> &str {
+        &self.cluster_id
+    }
+}
+
+/// The SCRAM users that Bitnami's variables give to a new cluster.
+pub(super) fn first_users(config: &BrokerConfig) -> Result<Vec<Record>, ConfigError> {
+    let users = BitnamiUsers::of(config)?;
+    let mut wanted = Vec::new();
+    for mechanism in &config.sasl_enabled_mechanisms {
+        wanted.extend(users.clients.iter().map(|user| (mechanism, *user)));
+    }
+    for (mechanism, user) in [
+        (
+            &config.sasl_mechanism_inter_broker_protocol,
+            users.inter_broker,
+        ),
+        (&config.sasl_mechanism_controller_protocol, users.controller),
+    ] {
+        wanted.extend(user.map(|user| (mechanism, user)));
+    }
+    let records = wanted
+        .into_iter()
+        .filter_map(|(mechanism, (name, password))| {
+            let (mechanism, salt) = (
+                Mechanism::from_name(mechanism)?,
+                random::random_bytes::<24>(),
+            );
+            let keys =
+                mechanism.keys(&mechanism.salt_password(password, &salt, DEFAULT_ITERATIONS));
+            Some(Record::from(UserScramCredentialRecord {
+                name: name.to_owned(),
+                mechanism: mechanism as i8,
+                salt: salt.to_vec().into(),
+                stored_key: keys.stored.into(),
+                server_key: keys.server.into(),
+                iterations: DEFAULT_ITERATIONS.get().cast_signed(),
+            }))
+        });
+    Ok(records.collect())
+}
+
+fn is_bootstrapped(image: &MetadataImage) -> bool {
+    image.features.feature_level(METADATA_VERSION) > 0
+}
+
+fn credential(record: &UserScramCredentialRecord) -> ScramCredential {
+    ScramCredential {
+        salt: record.salt.to_vec(),
+        iterations: record.iterations.unsigned_abs(),
+        keys: Keys {
+            stored: record.stored_key.to_vec(),
+            server: record.server_key.to_vec(),
+        },
+    }
+}
