@@ -1,6 +1,8 @@
 # Starts one node for development on localhost:9092 with `docker compose up`.
 # The profile `cluster` has three nodes on localhost:29092, 29093 and 29094:
 # `docker compose --profile cluster up node-1 node-2 node-3`.
+# The profile `secure` has three nodes with TLS, logins and ACLs on localhost:29192, 29193 and 29194, as in
+# docs/security.md: `scripts/secrets && docker compose --profile secure up secure-1 secure-2 secure-3`.
 
 x-cluster-node: &cluster-node
   profiles: [cluster]
@@ -20,6 +22,32 @@ x-cluster-options: &cluster-options
   KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER
   KAFKA_DEFAULT_REPLICATION_FACTOR: "3"
   KAFKA_MIN_INSYNC_REPLICAS: "2"
+
+x-secure-node: &secure-node
+  <<: *cluster-node
+  profiles: [secure]
+  secrets: [ca.pem, node.pem, jaas.conf]
+
+x-secure-options: &secure-options
+  <<: *cluster-options
+  CLUSTER_ID: 5L6g3nShT-eMCtK--X86sw
+  KAFKA_CONTROLLER_QUORUM_VOTERS: 1@secure-1:9193,2@secure-2:9193,3@secure-3:9193
+  KAFKA_LISTENERS: CLIENT://:9192,INTERNAL://:9194,QUORUM://:9193
+  KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: CLIENT:SASL_SSL,INTERNAL:SASL_SSL,QUORUM:SASL_SSL
+  KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
+  KAFKA_CONTROLLER_LISTENER_NAMES: QUORUM
+  KAFKA_SSL_KEYSTORE_TYPE: PEM
+  KAFKA_SSL_KEYSTORE_LOCATION: /run/secrets/node.pem
+  KAFKA_SSL_TRUSTSTORE_TYPE: PEM
+  KAFKA_SSL_TRUSTSTORE_LOCATION: /run/secrets/ca.pem
+  KAFKA_OPTS: -Djava.security.auth.login.config=/run/secrets/jaas.conf
+  KAFKA_SASL_ENABLED_MECHANISMS: PLAIN
+  KAFKA_SASL_MECHANISM_INTER_BROKER_PROTOCOL: PLAIN
+  KAFKA_SASL_MECHANISM_CONTROLLER_PROTOCOL: PLAIN
+  KAFKA_LISTENER_NAME_CLIENT_SASL_ENABLED_MECHANISMS: SCRAM-SHA-512,PLAIN
+  KAFKA_CONNECTIONS_MAX_REAUTH_MS: "3600000"
+  KAFKA_AUTHORIZER_CLASS_NAME: org.apache.kafka.metadata.authorizer.StandardAuthorizer
+  KAFKA_SUPER_USERS: User:node;User:admin
 
 services:
   barnabas:
@@ -73,8 +101,52 @@ services:
     volumes:
       - node-3:/var/lib/barnabas
 
+  secure-1:
+    <<: *secure-node
+    ports:
+      - "29192:9192"
+    environment:
+      <<: *secure-options
+      KAFKA_NODE_ID: "1"
+      KAFKA_ADVERTISED_LISTENERS: CLIENT://localhost:29192,INTERNAL://secure-1:9194
+    volumes:
+      - secure-1:/var/lib/barnabas
+
+  secure-2:
+    <<: *secure-node
+    ports:
+      - "29193:9192"
+    environment:
+      <<: *secure-options
+      KAFKA_NODE_ID: "2"
+      KAFKA_ADVERTISED_LISTENERS: CLIENT://localhost:29193,INTERNAL://secure-2:9194
+    volumes:
+      - secure-2:/var/lib/barnabas
+
+  secure-3:
+    <<: *secure-node
+    ports:
+      - "29194:9192"
+    environment:
+      <<: *secure-options
+      KAFKA_NODE_ID: "3"
+      KAFKA_ADVERTISED_LISTENERS: CLIENT://localhost:29194,INTERNAL://secure-3:9194
+    volumes:
+      - secure-3:/var/lib/barnabas
+
+secrets:
+  ca.pem:
+    file: secrets/ca.pem
+  node.pem:
+    file: secrets/node.pem
+  jaas.conf:
+    file: secrets/jaas.conf
+
 volumes:
   data:
   node-1:
   node-2:
   node-3:
+  secure-1:
+  secure-2:
+  secure-3:
