@@ -132,7 +132,16 @@ pub struct ProbeSet {
 
 impl ProbeSet {
     pub fn load() -> Self {
-        let lines = include_str!("../../fixtures/probes/probes.jsonl").lines();
+        Self::parse(include_str!("../../fixtures/probes/probes.jsonl"))
+    }
+
+    /// The probes for a listener with SASL.
+    pub fn load_with_logins() -> Self {
+        Self::parse(include_str!("../../fixtures/probes/probes-sasl.jsonl"))
+    }
+
+    fn parse(text: &str) -> Self {
+        let lines = text.lines();
         let entries =
             lines.map(|line| ProbeEntry(serde_json::from_str(line).expect("a line is an object")));
         Self {
