@@ -1,53 +1,127 @@
-//! The rate of events over a sliding window, for limits on events per second. Callers pass in the
-//! time (org.apache.kafka.common.metrics.stats.Rate as quotas use it).
+//! Measures amounts, such as bytes or connections, against a limit for each second. Callers pass in
+//! the time.
+//!
+//! As in Kafka, the amounts of a sliding window count, and the delay is the time in which the limit
+//! would allow their excess (org.apache.kafka.common.metrics.stats.Rate, QuotaUtils). Kafka forgets
+//! an amount that leaves the window, so many connections together exceed a limit, and a burst
+//! repeats with each window. Here such an amount becomes a debt, which shrinks at the rate of the
+//! limit.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// The length of one sample, the step by which the window moves.
-const SAMPLE_LENGTH: Duration = Duration::from_secs(1);
-/// The number of samples in the window.
-const SAMPLE_COUNT: usize = 11;
+/// The longest delay, which is the most milliseconds that a response can report.
+const DELAY_MAX: Duration = Duration::from_millis(i32::MAX as u64);
 
-/// Counts the events of the last seconds.
+/// The period over which a rate is measured (`quota.window.num`, `quota.window.size.seconds`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Window {
+    /// The step by which the window moves.
+    pub(crate) sample: Duration,
+    /// The length without the sample that is being filled. A burst may use the limit for this time.
+    pub(crate) span: Duration,
+}
+
+impl Window {
+    pub(crate) fn new(samples: i32, sample_seconds: i32) -> Self {
+        let sample = Duration::from_secs(sample_seconds.unsigned_abs().into());
+        let span = sample * (samples.unsigned_abs().max(2) - 1);
+        Self { sample, span }
+    }
+}
+
+/// What a rate is compared with.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Limit {
+    pub(crate) per_second: f64,
+    pub(crate) window: Window,
+    /// The longest time that an amount still counts after it has left the window.
+    pub(crate) debt_max: Duration,
+}
+
+impl Limit {
+    /// A limit for callers that wait at most one sample. Such delays need not repay a debt, so it
+    /// ends after one sample, as in Kafka.
+    pub(crate) fn with_short_delays(per_second: f64, window: Window) -> Self {
+        Self {
+            per_second,
+            window,
+            debt_max: window.sample,
+        }
+    }
+
+    /// The amount that the limit allows in this time.
+    pub(crate) fn amount_in(&self, time: Duration) -> f64 {
+        self.per_second * time.as_secs_f64()
+    }
+
+    /// The time in which the limit allows this amount; zero for a negative amount.
+    pub(crate) fn time_for(&self, amount: f64) -> Duration {
+        let time = Duration::try_from_secs_f64(amount.max(0.0) / self.per_second);
+        time.map_or(DELAY_MAX, |time| time.min(DELAY_MAX))
+    }
+}
+
+/// The recent amounts of one client, address or listener.
 #[derive(Debug, Default)]
 pub(crate) struct Rate {
-    /// The start and the number of events of each sample.
-    samples: VecDeque<(Instant, u32)>,
+    limit: Limit,
+    /// The start and the amount of each sample in the window.
+    samples: VecDeque<(Instant, f64)>,
+    /// What remains of the amounts that have left the window, and when that was computed.
+    debt: f64,
+    debt_time: Option<Instant>,
 }
 
 impl Rate {
-    /// Counts one event. Returns how long to wait until the rate is at most `max_per_second` again.
-    pub(crate) fn record(&mut self, now: Instant, max_per_second: u32) -> Duration {
-        self.remove_old_samples(now);
+    /// Adds an amount. Returns how long its sender must wait to keep within the limit.
+    pub(crate) fn record(&mut self, now: Instant, amount: f64, limit: Limit) -> Duration {
+        self.update(now, limit);
         match self.samples.back_mut() {
-            Some((began, count)) if now.duration_since(*began) < SAMPLE_LENGTH => *count += 1,
-            Some(_) | None => self.samples.push_back((now, 1)),
+            Some((began, sum)) if now.duration_since(*began) < limit.window.sample => {
+                *sum += amount
+            }
+            Some(_) | None => self.samples.push_back((now, amount)),
         }
-        self.throttle_time(now, max_per_second)
+        limit.time_for(self.excess())
     }
 
-    fn remove_old_samples(&mut self, now: Instant) {
-        let window = SAMPLE_LENGTH * u32::try_from(SAMPLE_COUNT).unwrap_or(1);
-        while let Some((began, _)) = self.samples.front()
-            && now.duration_since(*began) >= window
+    fn total(&self) -> f64 {
+        self.debt + self.samples.iter().map(|(_, sum)| sum).sum::<f64>()
+    }
+
+    fn excess(&self) -> f64 {
+        self.total() - self.limit.amount_in(self.limit.window.span)
+    }
+
+    fn update(&mut self, now: Instant, limit: Limit) {
+        self.move_window(now);
+        // What a higher limit has allowed must not become a long delay under a lower one.
+        if limit.per_second < self.limit.per_second {
+            let factor = limit.per_second / self.limit.per_second;
+            self.debt *= factor;
+            self.samples.iter_mut().for_each(|(_, sum)| *sum *= factor);
+        }
+        self.limit = limit;
+    }
+
+    fn move_window(&mut self, now: Instant) {
+        let span = self.limit.window.span;
+        while let Some(&(began, sum)) = self.samples.front()
+            && now.duration_since(began) >= span
         {
             self.samples.pop_front();
+            self.repay(began + span);
+            self.debt = (self.debt + sum).min(self.limit.amount_in(self.limit.debt_max));
         }
+        self.repay(now);
     }
 
-    /// A window that has just started counts as a full one, so that a first burst is not throttled.
-    fn throttle_time(&self, now: Instant, max_per_second: u32) -> Duration {
-        let began = self.samples.front().map_or(now, |(began, _)| *began);
-        let whole = SAMPLE_LENGTH.as_secs_f64() * (SAMPLE_COUNT - 1) as f64;
-        let elapsed = now.duration_since(began).as_secs_f64().max(whole);
-        let count: u32 = self.samples.iter().map(|(_, count)| count).sum();
-        let most = f64::from(max_per_second.max(1));
-        let rate = f64::from(count) / elapsed;
-        if rate <= most {
-            return Duration::ZERO;
-        }
-        Duration::from_secs_f64((rate - most) / most * elapsed)
+    /// Threads read the clock before they lock a rate, so `until` may precede an earlier call.
+    fn repay(&mut self, until: Instant) {
+        let since = self.debt_time.unwrap_or(until);
+        self.debt = (self.debt - self.limit.amount_in(until.duration_since(since))).max(0.0);
+        self.debt_time = Some(since.max(until));
     }
 }
 
@@ -55,40 +129,63 @@ impl Rate {
 mod tests {
     use super::*;
 
-    /// The wait after the last of several events at these milliseconds, with a limit of five per
-    /// second.
-    fn throttle_time_after(at_ms: impl IntoIterator<Item = u64>) -> Duration {
+    fn limit(per_second: f64) -> Limit {
+        Limit {
+            per_second,
+            window: Window::new(11, 1),
+            debt_max: Duration::from_secs(600),
+        }
+    }
+
+    /// The delay in milliseconds after the last of several amounts, each with its time and limit.
+    fn delay_after(amounts: impl IntoIterator<Item = (u64, f64, Limit)>) -> u128 {
         #[expect(clippy::disallowed_methods, reason = "any instant will do")]
         let start = Instant::now();
         let mut rate = Rate::default();
-        let at = at_ms.into_iter();
-        at.map(|ms| rate.record(start + Duration::from_millis(ms), 5))
-            .last()
-            .unwrap()
+        let record =
+            |(ms, amount, limit)| rate.record(start + Duration::from_millis(ms), amount, limit);
+        let delays: Vec<Duration> = amounts.into_iter().map(record).collect();
+        delays.last().unwrap().as_millis()
     }
 
     #[test]
-    fn a_steady_rate_below_the_limit_is_not_throttled() {
-        assert_eq!(
-            throttle_time_after((0..600).map(|n| n * 210)),
-            Duration::ZERO
-        );
+    fn a_steady_rate_below_the_limit_is_not_delayed() {
+        assert_eq!(delay_after((0..600).map(|n| (n * 210, 1.0, limit(5.0)))), 0);
     }
 
     #[test]
-    fn a_burst_is_throttled_once_it_exceeds_the_whole_window() {
-        assert_eq!(throttle_time_after((0..50).map(|_| 0)), Duration::ZERO);
-        assert_eq!(
-            throttle_time_after((0..51).map(|_| 0)),
-            Duration::from_millis(200)
-        );
+    fn a_burst_is_delayed_once_it_exceeds_the_whole_window() {
+        assert_eq!(delay_after([(0, 50.0, limit(5.0))]), 0);
+        assert_eq!(delay_after([(0, 51.0, limit(5.0))]), 200);
+        let spread = [(0, 30.0, limit(5.0)), (9000, 30.0, limit(5.0))];
+        assert_eq!(delay_after(spread), 2000);
     }
 
     #[test]
-    fn events_before_the_window_do_not_count() {
-        assert_eq!(
-            throttle_time_after((0..51).map(|_| 0).chain([11_000])),
-            Duration::ZERO
-        );
+    fn an_amount_that_has_left_the_window_shrinks_at_the_rate_of_the_limit() {
+        let after = |ms| delay_after([(0, 200.0, limit(5.0)), (ms, 0.0, limit(5.0))]);
+        assert_eq!([10_000, 25_000, 40_000].map(after), [30_000, 15_000, 0]);
+    }
+
+    #[test]
+    fn a_debt_is_limited() {
+        let after = |ms, limit| delay_after([(0, 1e9, limit), (ms, 0.0, limit)]);
+        assert_eq!(after(10_000, limit(5.0)), 590_000);
+        let short = Limit::with_short_delays(5.0, Window::new(11, 1));
+        assert_eq!(after(10_000, short), 0);
+    }
+
+    #[test]
+    fn a_higher_limit_shortens_the_delay_and_a_lower_one_keeps_it() {
+        let with = |new| delay_after([(0, 96.0, limit(4.0)), (1, 0.0, limit(new))]);
+        assert_eq!([4.0, 8.0, 0.5].map(with), [14_000, 2000, 14_000]);
+    }
+
+    #[test]
+    fn extreme_limits_and_windows_do_not_overflow() {
+        let tiny = limit(f64::MIN_POSITIVE);
+        assert_eq!(delay_after([(0, 1e9, tiny)]), DELAY_MAX.as_millis());
+        let long = Limit::with_short_delays(1.0, Window::new(i32::MAX, i32::MAX));
+        assert_eq!(delay_after([(0, 1e9, long), (5000, 1e9, long)]), 0);
     }
 }

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use tracing::warn;
 
+use crate::base::rate::Window;
 use crate::config::BrokerConfig;
 use crate::os::net;
 
@@ -18,6 +19,8 @@ pub(super) struct ConnectionLimits {
     /// The most new connections a second, of all listeners together.
     pub(super) creation_rate_max: u32,
     pub(super) listener_creation_rate_max: u32,
+    /// The period over which these rates are measured.
+    pub(super) window: Window,
 }
 
 impl ConnectionLimits {
@@ -42,6 +45,7 @@ impl ConnectionLimits {
                 own.max_connection_creation_rate,
             )
             .unsigned_abs(),
+            window: Window::new(config.quota_window_num, config.quota_window_size_seconds),
         }
     }
 

@@ -16,13 +16,11 @@ use tokio::sync::futures::Notified;
 use tracing::{debug, warn};
 
 use super::limits::ConnectionLimits;
-use crate::base::rate::Rate;
+use crate::base::rate::{Limit, Rate};
 use crate::os::clock;
 use crate::os::net::TcpStream;
 use crate::os::tasks::Tasks;
 
-/// The longest time that a new connection is delayed to keep within the creation rate.
-const CREATION_DELAY_MAX: Duration = Duration::from_secs(1);
 /// The shortest and the longest pause between two searches for idle connections.
 const IDLE_CHECK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 const IDLE_CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
@@ -92,20 +90,24 @@ impl Connections {
         })
     }
 
-    /// Counts a new connection; returns its delay under `max.connection.creation.rate`.
+    /// Counts a new connection; returns its delay under `max.connection.creation.rate`, which is at
+    /// most one sample of the window.
     pub(super) fn throttle_new_connection(&self, listener: AcceptingListener<'_>) -> Duration {
-        let now = clock::now();
+        let (now, limits) = (clock::now(), listener.limits);
+        let record = |rate: &mut Rate, most: u32| {
+            let limit = Limit::with_short_delays(most.max(1).into(), limits.window);
+            rate.record(now, 1.0, limit)
+        };
         let mut state = self.state.lock();
         let mut delay = Duration::ZERO;
         if !listener.is_protected {
-            let most = listener.limits.creation_rate_max;
-            delay = state.creation_rate.record(now, most);
+            delay = record(&mut state.creation_rate, limits.creation_rate_max);
         }
         let rates = &mut state.creation_rate_by_listener;
         let own = rates.entry(listener.name.clone()).or_default();
         delay
-            .max(own.record(now, listener.limits.listener_creation_rate_max))
-            .min(CREATION_DELAY_MAX)
+            .max(record(own, limits.listener_creation_rate_max))
+            .min(limits.window.sample)
     }
 
     /// Whether `max.connections` allows one more connection on a listener.

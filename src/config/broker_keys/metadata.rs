@@ -3,10 +3,10 @@
 macro_rules! metadata_keys {
     ($next:ident! $($others:tt)*) => { $next! { $($others)*
     // Quotas and metrics
-    /// The number of time windows over which the rates of clients are measured.
-    "quota.window.num": i32 = "11", AtLeast(1), ReadOnly, Quotas;
+    /// The number of time windows over which the rates of clients and of new connections are measured.
+    "quota.window.num" quota_window_num: i32 = "11", AtLeast(1), ReadOnly;
     /// The length of each time window for the rates of clients.
-    "quota.window.size.seconds": i32 = "1", AtLeast(1), ReadOnly, Quotas;
+    "quota.window.size.seconds" quota_window_size_seconds: i32 = "1", AtLeast(1), ReadOnly;
     /// The number of time windows over which changes of topics are measured.
     "controller.quota.window.num": i32 = "11", AtLeast(1), ReadOnly, Quotas;
     /// The length of each time window for changes of topics.
