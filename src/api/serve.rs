@@ -3,7 +3,6 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use anyhow::Context as _;
 use bytes::{BufMut, Bytes, BytesMut};
 use futures_util::future::BoxFuture;
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, StrBytes};
@@ -106,56 +105,90 @@ where
     H: FnOnce(D, Arc<R>) -> F,
     F: Future<Output = Result<Reply<T>, Refusal>>,
 {
-    let version = context.version;
-    let client_id = context.client_id.clone();
-    let correlation_id = call.correlation_id;
-    let throttle = ClientThrottle::new(&context);
-    let decoded = request::decode::<R>(&call.body, version);
+    let execution = Execution {
+        version: context.version,
+        correlation_id: call.correlation_id,
+        client_id: context.client_id.clone(),
+        throttle: ClientThrottle::new(&context),
+    };
+    let decoded = request::decode::<R>(&call.body, execution.version).map(Arc::new);
     // The decoded request refers to the parts of the frame that it needs; the rest can be freed.
     drop(call.body);
-    let request = Arc::new(decoded.map_err(|error| CloseConnection {
-        cause: format!(
+    let reply = match decoded {
+        Ok(request) => {
+            let handled = handler(context.into(), request.clone()).await;
+            handled.unwrap_or_else(|refusal| refuse(&*request, execution.version, &refusal))
+        }
+        Err(error) => Reply::CloseConnection(format!(
             "the body of the {} request cannot be decoded: {error}",
-            api_name::<R>()
-        ),
-        client_id: client_id.clone(),
-    })?);
-    let reply = match handler(context.into(), request.clone()).await {
-        Ok(reply) => reply,
-        Err(refusal) if request.expects_response() => Reply::Now(request.refuse(version, &refusal)),
-        Err(refusal) => Reply::CloseConnection(format!(
-            "a {} request without a response failed: {refusal}",
             api_name::<R>()
         )),
     };
     let (response, allows_pipelining) = match reply {
-        Reply::Now(mut response) => {
-            if let Some(throttle) = throttle {
-                throttle.request_handled(Some(&mut response));
-            }
-            return encode_response::<R, T>(response, correlation_id, version, client_id)
-                .map(EncodedReply::Now);
+        Reply::Now(response) => {
+            return execution.end::<R, T>(Some(response)).map(EncodedReply::Now);
         }
         Reply::Pending(response) => (response, call.allows_pipelining),
         Reply::PendingInOrder(response) => (response, false),
         Reply::NoResponse => {
-            if let Some(throttle) = throttle {
-                throttle.request_handled(None::<&mut T>);
-            }
-            return Ok(EncodedReply::NoResponse);
+            return execution
+                .end::<R, T>(None)
+                .map(|_| EncodedReply::NoResponse);
         }
-        Reply::CloseConnection(cause) => return Err(CloseConnection { cause, client_id }),
+        Reply::CloseConnection(cause) => {
+            let client_id = execution.client_id.clone();
+            execution.end::<R, T>(None)?;
+            return Err(CloseConnection { cause, client_id });
+        }
     };
     Ok(EncodedReply::Pending {
         response: Box::pin(async move {
-            let mut response = response.await;
-            if let Some(throttle) = throttle {
-                throttle.request_handled(Some(&mut response));
-            }
-            encode_response::<R, T>(response, correlation_id, version, client_id)
+            let response = response.await;
+            execution.end::<R, T>(Some(response))
         }),
         allows_pipelining,
     })
+}
+
+fn refuse<R: Refuse>(request: &R, version: i16, refusal: &Refusal) -> Reply<R::Response> {
+    if request.expects_response() {
+        return Reply::Now(request.refuse(version, refusal));
+    }
+    let api = api_name::<R>();
+    Reply::CloseConnection(format!(
+        "a {api} request without a response failed: {refusal}"
+    ))
+}
+
+/// A request from its header to its end.
+struct Execution {
+    version: i16,
+    correlation_id: i32,
+    client_id: Option<StrBytes>,
+    throttle: Option<Box<ClientThrottle>>,
+}
+
+impl Execution {
+    /// Ends the request, whatever its outcome. Returns the frame of its response, if it has one.
+    fn end<R, T>(self, mut response: Option<T>) -> Result<Chunks, CloseConnection>
+    where
+        T: EncodeResponse + ThrottledResponse,
+    {
+        if let Some(throttle) = &self.throttle {
+            throttle.request_handled(response.as_mut());
+        }
+        let (correlation_id, version) = (self.correlation_id, self.version);
+        let encode = |response: T| response.encode_frame(correlation_id, version);
+        let encoded = response.map_or(Ok(Chunks::new()), encode);
+        encoded.map_err(|error| {
+            let api = api_name::<R>();
+            error!(api, version, %error, "a response cannot be encoded; this is a bug in the broker");
+            CloseConnection {
+                cause: "the response cannot be encoded".into(),
+                client_id: self.client_id,
+            }
+        })
+    }
 }
 
 /// Executes a request that has no connection. Returns the header and the body of its response, or
@@ -171,24 +204,6 @@ pub(super) async fn response_bytes(reply: ReplyFuture) -> Result<Bytes, String> 
         [Chunk::Bytes(frame)] => Ok(frame.slice(SIZE_LEN..)),
         _ => Err("the request needs a connection".to_owned()),
     }
-}
-
-fn encode_response<R, T: EncodeResponse>(
-    response: T,
-    correlation_id: i32,
-    version: i16,
-    client_id: Option<StrBytes>,
-) -> Result<Chunks, CloseConnection> {
-    let encoded = response
-        .encode_frame(correlation_id, version)
-        .with_context(|| format!("the response to {} version {version}", api_name::<R>()));
-    encoded.map_err(|error| {
-        error!(%error, "a response cannot be encoded; this is a bug in the broker");
-        CloseConnection {
-            cause: "the response cannot be encoded".into(),
-            client_id,
-        }
-    })
 }
 
 /// The name of an API: the name of its request type without the suffix "Request".
