@@ -26,6 +26,7 @@ pub mod network;
 pub mod ports;
 pub mod probes;
 pub mod process;
+pub mod quotas;
 pub mod random;
 pub mod recording;
 pub mod recording_proxy;

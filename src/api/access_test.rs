@@ -58,8 +58,9 @@ use crate::coordinator::testkit::{NODE_ID, TestGroupNode, new_topic_records, top
 use crate::coordinator::txn::requests::InitProducer;
 use crate::machine::{Now, driver};
 use crate::metadata::image::features::GROUP_VERSION;
+use crate::metadata::image::quotas::quota_record;
 use crate::metadata::record::tests::decode_hex;
-use crate::metadata::record::{DelegationTokenRecord, FeatureLevelRecord};
+use crate::metadata::record::{DelegationTokenRecord, FeatureLevelRecord, Record};
 use crate::net::{EncodedReply, Service};
 use crate::os::clock;
 use crate::os::disk::{Disk, TempDir};
@@ -74,7 +75,7 @@ use crate::quorum::{self, PublishedImage, Quorum};
 use crate::security::acl::{Operation, Resource};
 use crate::security::authorizer::Authorizer;
 use crate::security::principal::Principal;
-use crate::security::quota::Quotas;
+use crate::security::quota::clients::ClientRates;
 use crate::security::session::{ListenerKind, ReadPause, Session};
 
 /// The APIs whose handlers ask for no permission in Kafka either, with the reason.
@@ -141,10 +142,10 @@ impl TestBroker {
             allowed: allowed.to_vec(),
             asked: Mutex::default(),
         });
-        Self::with(Some(rules), None).await
+        Self::with(Some(rules), Vec::new()).await
     }
 
-    async fn with(rules: Option<Arc<Rules>>, quotas: Option<Arc<dyn Quotas>>) -> Self {
+    async fn with(rules: Option<Arc<Rules>>, quotas: Vec<Record>) -> Self {
         let mut node = TestGroupNode::start(&[("delegation.token.secret.key", "secret")]);
         let level = FeatureLevelRecord {
             name: GROUP_VERSION.into(),
@@ -157,6 +158,7 @@ impl TestBroker {
             ..Default::default()
         };
         let mut records = vec![level.into(), token.into()];
+        records.extend(quotas);
         records.extend(new_topic_records("t", id_of_t(), 1));
         records.extend(new_topic_records("u", topic_id(2), 1));
         records.extend(new_topic_records("__transaction_state", topic_id(3), 1));
@@ -192,7 +194,7 @@ impl TestBroker {
             quorum: quorum.clone(),
             shutdown: Tasks::new(),
             authorizer: rules.clone().map(|rules| rules as Arc<dyn Authorizer>),
-            quotas,
+            client_rates: ClientRates::new(node.options.startup_config()),
         });
         let controller = Arc::new(ControllerServices {
             node: common.clone(),
@@ -537,6 +539,9 @@ fn cases() -> impl IntoIterator<Item = Case> {
             needs ["DELETE group g", "READ topic t"];
         DescribeClientQuotasRequest: DescribeClientQuotasRequest::default();
             ["DESCRIBE_CONFIGS cluster"] => [ClusterAuthorizationFailed];
+        AlterClientQuotasRequest: AlterClientQuotasRequest::default()
+            .with_entries(vec![Default::default()]);
+            ["ALTER_CONFIGS cluster"] => [ClusterAuthorizationFailed];
         DescribeUserScramCredentialsRequest: DescribeUserScramCredentialsRequest::default();
             ["DESCRIBE cluster"] => [ClusterAuthorizationFailed];
         AlterUserScramCredentialsRequest: AlterUserScramCredentialsRequest::default()
@@ -819,7 +824,7 @@ async fn an_own_token_needs_no_permission() {
 
 #[tokio::test]
 async fn a_client_that_has_logged_in_with_a_token_cannot_manage_tokens() {
-    let mut broker = TestBroker::with(None, None).await;
+    let mut broker = TestBroker::with(None, Vec::new()).await;
     Arc::make_mut(&mut broker.session).principal = Principal::ANONYMOUS.authenticated_by_token();
     let create = broker.send(&CreateDelegationTokenRequest::default()).await;
     let renew = broker.send(&RenewDelegationTokenRequest::default()).await;
@@ -841,7 +846,7 @@ async fn a_client_that_has_logged_in_with_a_token_cannot_manage_tokens() {
 /// The numbers are those of Kafka 4.1 without an authorizer.
 #[tokio::test]
 async fn without_an_authorizer_clients_may_do_everything() {
-    let broker = TestBroker::with(None, None).await;
+    let broker = TestBroker::with(None, Vec::new()).await;
     let cluster = DescribeClusterRequest::default()
         .with_endpoint_type(1)
         .with_include_cluster_authorized_operations(true);
@@ -853,22 +858,35 @@ async fn without_an_authorizer_clients_may_do_everything() {
     assert_eq!((cluster, topic), (8096, 3576));
 }
 
-/// Quotas that every client exceeds by 200 ms.
-struct Exceeded;
+/// Starts a broker whose clients have exceeded their quota of request time.
+async fn broker_with_exceeded_quota(allowed: &[&'static str]) -> TestBroker {
+    let rules = Rules {
+        allowed: allowed.to_vec(),
+        asked: Mutex::default(),
+    };
+    let everybody = [("user".to_owned(), None)].into();
+    let quota = quota_record(&everybody, "request_percentage", Some(1e-9));
+    let broker = TestBroker::with(Some(Arc::new(rules)), vec![quota]).await;
+    assert_eq!(
+        pause_after(&broker, request_frame(&MetadataRequest::default(), 12)).await,
+        1000
+    );
+    broker
+}
 
-impl Quotas for Exceeded {
-    fn throttle_time_ms(&self, _: &Session, _: Option<&str>) -> u32 {
-        200
-    }
+async fn pause_after(broker: &TestBroker, frame: Bytes) -> u128 {
+    broker.call(frame).await;
+    broker.session.read_pause.take().as_millis()
 }
 
 #[tokio::test]
 async fn throttled_clients_learn_their_throttle_time() {
-    let broker = TestBroker::with(Some(Arc::default()), Some(Arc::new(Exceeded))).await;
-    let pause = || broker.session.read_pause.take().as_millis();
+    let broker = broker_with_exceeded_quota(&[]).await;
     for case in cases() {
         let api = find_api(APIS, case.key).unwrap();
         let (name, latest) = (api.name(), api.max);
+        // The rate must not have left the window, however long the previous request took.
+        pause_after(&broker, request_frame(&MetadataRequest::default(), 12)).await;
         let response = broker.call((case.frame)()).await.expect("a response");
         let response = (case.format_response)(response, latest);
         let has_field = response.contains("throttle_time_ms: ");
@@ -880,14 +898,34 @@ async fn throttled_clients_learn_their_throttle_time() {
         ];
         assert_eq!(has_field, !without_field.contains(&name), "{name}");
         assert_eq!(
-            response.contains("throttle_time_ms: 200,"),
+            response.contains("throttle_time_ms: 1000,"),
             has_field,
             "{name}"
         );
-        assert_eq!(pause(), 200, "{name}");
+        assert_eq!(broker.session.read_pause.take().as_millis(), 1000, "{name}");
     }
-    let without_response = ProduceRequest::default().with_acks(0);
-    let frame = request_frame(&without_response, 13);
-    assert!(broker.call(frame).await.is_none());
-    assert_eq!(pause(), 200);
+}
+
+#[tokio::test]
+async fn only_requests_of_nodes_and_those_without_a_response_are_exempt() {
+    let broker = broker_with_exceeded_quota(&["CLUSTER_ACTION cluster"]).await;
+    let of_unknown_broker = FetchRequest::default().with_replica_id(9.into());
+    let of_this_broker = FetchRequest::default().with_replica_id(NODE_ID.0.into());
+    let requests = [
+        (request_frame(&WriteTxnMarkersRequest::default(), 1), 0),
+        (request_frame(&AddPartitionsToTxnRequest::default(), 4), 0),
+        (
+            request_frame(&ProduceRequest::default().with_acks(0), 13),
+            0,
+        ),
+        (
+            request_frame(&AddPartitionsToTxnRequest::default(), 3),
+            1000,
+        ),
+        (request_frame(&of_unknown_broker, 12), 1000),
+        (request_frame(&of_this_broker, 12), 1000),
+    ];
+    for (number, (frame, pause)) in requests.into_iter().enumerate() {
+        assert_eq!(pause_after(&broker, frame).await, pause, "{number}");
+    }
 }

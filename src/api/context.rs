@@ -25,7 +25,7 @@ use crate::quorum::{PublishedImage, QuorumView};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
 use crate::security::authorizer::Authorizer;
-use crate::security::quota::Quotas;
+use crate::security::quota::clients::ClientRates;
 use crate::security::session::Session;
 use crate::security::tls::TlsListeners;
 
@@ -35,6 +35,7 @@ use super::state::fetch_session::FetchSessionCache;
 use super::state::producer_ids::ProducerIdPool;
 use super::state::reachability::{self, ReachabilityHints, ip_to_string};
 use super::text::{invalid_request, to_arc_str};
+use super::throttle::ClientThrottle;
 use crate::os::tasks::Tasks;
 
 /// The longest time that a response waits until this broker has applied the controller's change.
@@ -57,8 +58,8 @@ pub(crate) struct NodeServices {
     pub(crate) shutdown: Tasks,
     /// Decides what clients may do; `None` if they may do everything.
     pub(crate) authorizer: Option<Arc<dyn Authorizer>>,
-    /// Decides which clients are throttled; `None` if none is.
-    pub(crate) quotas: Option<Arc<dyn Quotas>>,
+    /// What the clients of this role have used of their quotas.
+    pub(crate) client_rates: Arc<ClientRates>,
 }
 
 /// The services of a running broker, shared by all requests.
@@ -93,6 +94,8 @@ pub(crate) struct NodeContext {
     pub(crate) client_id: Option<StrBytes>,
     /// The cluster metadata when the request began. Using no newer one keeps a response consistent.
     pub(crate) metadata: PublishedImage,
+    /// `None` if the client has no quota.
+    pub(super) throttle: Option<Arc<ClientThrottle>>,
 }
 
 /// The context of a request to a broker.

@@ -1,6 +1,7 @@
 //! What the table of APIs says about each of them.
 
 use bytes::Bytes;
+use kafka_protocol::messages::{AddPartitionsToTxnRequest, FetchRequest, WriteTxnMarkersRequest};
 use kafka_protocol::protocol::Request;
 
 use super::context::RequestContext;
@@ -37,6 +38,19 @@ impl Api {
             ListenerKind::Broker => self.handlers.broker.is_some(),
             ListenerKind::Controller => {
                 self.handlers.controller.is_some() && self.key != VoterMessageRequest::KEY
+            }
+        }
+    }
+
+    /// Whether only nodes send this request to a kind of listener.
+    pub(super) fn is_between_nodes(&self, kind: ListenerKind, version: i16) -> bool {
+        match kind {
+            ListenerKind::Broker => {
+                self.key == WriteTxnMarkersRequest::KEY
+                    || (self.key == AddPartitionsToTxnRequest::KEY && version >= 4)
+            }
+            ListenerKind::Controller => {
+                self.handlers.broker.is_none() || self.key == FetchRequest::KEY
             }
         }
     }

@@ -11,9 +11,11 @@ use super::context::{BrokerServices, NodeContext, NodeServices, RequestContext};
 use super::controller::{ControllerContext, ControllerServices, RequestOrigin};
 use super::definition::{API_VERSIONS_KEY, Api, METADATA_KEY, find_api};
 use super::serve::{EncodeResponse, ReceivedRequest, ReplyFuture};
+use super::throttle::ClientThrottle;
 use super::versions;
 use crate::net::{CloseConnection, EncodedReply};
 use crate::protocol::header::{self, RequestPrefix};
+use crate::security::acl::{Operation, Resource};
 use crate::security::session::Session;
 
 pub(super) fn call_broker(
@@ -24,7 +26,7 @@ pub(super) fn call_broker(
 ) -> ReplyFuture {
     let select = |api: &Api| Some((api.key, api.handlers.broker?));
     let ((key, handler), common, call) =
-        match accept_request(apis, &broker.node, session, frame, select) {
+        match accept_request(apis, &broker.node, session, true, frame, select) {
             Ok(accepted) => accepted,
             Err(reply) => return Box::pin(std::future::ready(reply)),
         };
@@ -42,9 +44,9 @@ pub(super) fn call_controller(
     origin: RequestOrigin,
     frame: Bytes,
 ) -> ReplyFuture {
-    match accept_request(apis, &controller.node, session, frame, |api| {
-        api.handlers.controller
-    }) {
+    let has_quotas = !matches!(origin, RequestOrigin::ThisNode);
+    let select = |api: &Api| api.handlers.controller;
+    match accept_request(apis, &controller.node, session, has_quotas, frame, select) {
         Ok((handler, common, call)) => {
             let controller = controller.clone();
             handler(
@@ -65,6 +67,7 @@ fn accept_request<H>(
     apis: &[Api],
     node: &Arc<NodeServices>,
     session: &Arc<Session>,
+    has_quotas: bool,
     mut frame: Bytes,
     select: impl FnOnce(&Api) -> Option<H>,
 ) -> Result<(H, NodeContext, ReceivedRequest), Result<EncodedReply, CloseConnection>> {
@@ -82,7 +85,7 @@ fn accept_request<H>(
         let cause = format!("the API key {key} is not supported on this listener");
         return close(cause, client_id);
     };
-    let name = api.name();
+    let (name, size) = (api.name(), frame.len());
     let client_id = header::strip_request_header(&mut frame, (api.is_flexible)(version));
     if !(api.min..=api.max).contains(&version) {
         if api.key == API_VERSIONS_KEY {
@@ -109,19 +112,37 @@ fn accept_request<H>(
         principal = session.principal.to_string(),
         "request"
     );
-    let context = NodeContext {
+    let mut context = NodeContext {
         node: node.clone(),
         session: session.clone(),
         version,
         client_id,
         metadata: node.metadata.borrow().clone(),
+        throttle: None,
     };
+    if has_quotas {
+        context.throttle = client_throttle(&context, api);
+    }
     let call = ReceivedRequest {
+        api_key: api.key,
+        size,
         correlation_id,
         allows_pipelining: api.pipelining.allows(&frame),
         body: frame,
     };
     Ok((handler, context, call))
+}
+
+/// Returns `None` if no quota applies to a request. Those between nodes are exempt if their sender
+/// may act as a node.
+fn client_throttle(ctx: &NodeContext, api: &Api) -> Option<Arc<ClientThrottle>> {
+    let limits = ctx.image().quotas.of_clients()?;
+    let (session, client_id) = (&ctx.session, ctx.client_id.as_deref().unwrap_or_default());
+    let rates = &ctx.node.client_rates;
+    let quotas = rates.quotas_of(limits, session.principal.name(), client_id)?;
+    let is_exempt = api.is_between_nodes(session.kind, ctx.version)
+        && ctx.may(Operation::ClusterAction, Resource::Cluster);
+    (!is_exempt).then(|| Arc::new(ClientThrottle::new(quotas, session.clone())))
 }
 
 fn unsupported_version_reply(

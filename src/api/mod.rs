@@ -19,6 +19,7 @@
 //!
 //! What all handlers share:
 //! - `serve`: decodes requests and encodes responses.
+//! - `summary`: what a request has cost.
 //! - `context`: the parts of the broker that handlers use.
 //! - `controller`: the parts of the controller that handlers use.
 //! - `state`: what the broker keeps between requests.
@@ -47,6 +48,7 @@ mod security;
 mod serve;
 mod service;
 pub(crate) mod state;
+mod summary;
 mod table;
 pub(crate) mod text;
 mod throttle;

@@ -1,7 +1,10 @@
 //! Decodes a request, calls its handler and encodes the response, for every API.
 
+use std::future::poll_fn;
 use std::ops::Deref;
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use futures_util::future::BoxFuture;
@@ -9,8 +12,10 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, StrBytes};
 use tracing::error;
 
 use super::context::NodeContext;
+use super::summary::RequestSummary;
 use super::throttle::{ClientThrottle, ThrottledResponse};
 use crate::net::{CloseConnection, EncodedReply};
+use crate::os::clock;
 use crate::protocol::chunk::{Chunk, Chunks};
 use crate::protocol::error::Refusal;
 use crate::protocol::fetch::FetchResponseFrame;
@@ -85,6 +90,9 @@ impl EncodeResponse for ProduceResponseFrame {
 
 /// A request whose header was decoded; the body is not decoded yet.
 pub(super) struct ReceivedRequest {
+    pub(super) api_key: i16,
+    /// The bytes of header and body.
+    pub(super) size: usize,
     pub(super) correlation_id: i32,
     pub(super) body: Bytes,
     /// Whether the next requests may be executed while the response to this one is pending.
@@ -105,26 +113,37 @@ where
     H: FnOnce(D, Arc<R>) -> F,
     F: Future<Output = Result<Reply<T>, Refusal>>,
 {
-    let execution = Execution {
+    let mut execution = Execution {
         version: context.version,
         correlation_id: call.correlation_id,
         client_id: context.client_id.clone(),
-        throttle: ClientThrottle::new(&context),
+        throttle: context.throttle.clone(),
+        summary: RequestSummary {
+            api_key: call.api_key,
+            bytes_in: call.size,
+            bytes_out: 0,
+            busy: Duration::ZERO,
+        },
     };
-    let decoded = request::decode::<R>(&call.body, execution.version).map(Arc::new);
+    let version = execution.version;
+    let decoded = execution.measure(|| request::decode::<R>(&call.body, version).map(Arc::new));
     // The decoded request refers to the parts of the frame that it needs; the rest can be freed.
     drop(call.body);
     let reply = match decoded {
         Ok(request) => {
-            let handled = handler(context.into(), request.clone()).await;
-            handled.unwrap_or_else(|refusal| refuse(&*request, execution.version, &refusal))
+            let mut handling = pin!(handler(context.into(), request.clone()));
+            let handled = poll_fn(|cx| execution.measure(|| handling.as_mut().poll(cx))).await;
+            handled.unwrap_or_else(|refusal| refuse(&*request, version, &refusal))
         }
         Err(error) => Reply::CloseConnection(format!(
             "the body of the {} request cannot be decoded: {error}",
             api_name::<R>()
         )),
     };
-    let (response, allows_pipelining) = match reply {
+    if let Some(throttle) = &execution.throttle {
+        throttle.request_executed(&execution.summary);
+    }
+    let (mut response, allows_pipelining) = match reply {
         Reply::Now(response) => {
             return execution.end::<R, T>(Some(response)).map(EncodedReply::Now);
         }
@@ -143,7 +162,7 @@ where
     };
     Ok(EncodedReply::Pending {
         response: Box::pin(async move {
-            let response = response.await;
+            let response = poll_fn(|cx| execution.measure(|| response.as_mut().poll(cx))).await;
             execution.end::<R, T>(Some(response))
         }),
         allows_pipelining,
@@ -165,21 +184,38 @@ struct Execution {
     version: i16,
     correlation_id: i32,
     client_id: Option<StrBytes>,
-    throttle: Option<Box<ClientThrottle>>,
+    throttle: Option<Arc<ClientThrottle>>,
+    summary: RequestSummary,
 }
 
 impl Execution {
+    /// Executes a part of the request that does not wait, and adds its time to the summary.
+    fn measure<O>(&mut self, part: impl FnOnce() -> O) -> O {
+        let is_timed = self.throttle.as_ref().is_some_and(|it| it.is_timed());
+        let began = is_timed.then(clock::now);
+        let output = part();
+        if let Some(began) = began {
+            self.summary.busy += clock::now() - began;
+        }
+        output
+    }
+
     /// Ends the request, whatever its outcome. Returns the frame of its response, if it has one.
-    fn end<R, T>(self, mut response: Option<T>) -> Result<Chunks, CloseConnection>
+    fn end<R, T>(mut self, mut response: Option<T>) -> Result<Chunks, CloseConnection>
     where
         T: EncodeResponse + ThrottledResponse,
     {
         if let Some(throttle) = &self.throttle {
-            throttle.request_handled(response.as_mut());
+            let field = response.as_mut().and_then(T::throttle_time_ms);
+            throttle.response_ready(&self.summary, field);
         }
         let (correlation_id, version) = (self.correlation_id, self.version);
         let encode = |response: T| response.encode_frame(correlation_id, version);
-        let encoded = response.map_or(Ok(Chunks::new()), encode);
+        let encoded = self.measure(|| response.map_or(Ok(Chunks::new()), encode));
+        if let Some(throttle) = &self.throttle {
+            self.summary.bytes_out = encoded.iter().flatten().map(Chunk::len).sum();
+            throttle.request_ended(&self.summary);
+        }
         encoded.map_err(|error| {
             let api = api_name::<R>();
             error!(api, version, %error, "a response cannot be encoded; this is a bug in the broker");

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use super::context::BrokerServices;
+use super::context::{BrokerServices, NodeServices};
 use super::controller::{ControllerServices, RequestOrigin};
 use super::definition::find_api;
 use super::dispatch::{call_broker, call_controller};
@@ -17,6 +17,7 @@ use crate::protocol::chunk::Chunks;
 use crate::protocol::error::Refusal;
 use crate::protocol::header::{self, RequestPrefix};
 use crate::security::principal::Principal;
+use crate::security::quota::limits::AddressLimits;
 use crate::security::session::{ListenerKind, Session};
 
 /// Passes each request to the handler of its API in one role of the node.
@@ -25,13 +26,23 @@ pub(crate) enum ApiDispatcher {
     Controller(Arc<ControllerServices>),
 }
 
-impl Service for ApiDispatcher {
-    fn frame_limit(&self) -> usize {
-        let node = match self {
+impl ApiDispatcher {
+    fn node(&self) -> &NodeServices {
+        match self {
             Self::Broker(broker) => &broker.node,
             Self::Controller(controller) => &controller.node,
-        };
-        usize::try_from(node.options.startup_config().socket_request_max_bytes).unwrap_or(0)
+        }
+    }
+}
+
+impl Service for ApiDispatcher {
+    fn frame_limit(&self) -> usize {
+        let config = self.node().options.startup_config();
+        usize::try_from(config.socket_request_max_bytes).unwrap_or(0)
+    }
+
+    fn address_limits(&self) -> Arc<AddressLimits> {
+        self.node().metadata.borrow().image.quotas.of_addresses()
     }
 
     fn call(&self, session: &Arc<Session>, frame: Bytes) -> ReplyFuture {

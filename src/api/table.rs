@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AllocateProducerIdsRequest,
-    AlterConfigsRequest, AlterPartitionReassignmentsRequest, AlterPartitionRequest,
-    AlterReplicaLogDirsRequest, AlterUserScramCredentialsRequest, ApiVersionsRequest,
-    ApiVersionsResponse, AssignReplicasToDirsRequest, BrokerHeartbeatRequest,
+    AlterClientQuotasRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest,
+    AlterPartitionRequest, AlterReplicaLogDirsRequest, AlterUserScramCredentialsRequest,
+    ApiVersionsRequest, ApiVersionsResponse, AssignReplicasToDirsRequest, BrokerHeartbeatRequest,
     BrokerRegistrationRequest, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest,
     ControllerRegistrationRequest, CreateAclsRequest, CreateDelegationTokenRequest,
     CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest,
@@ -155,6 +155,7 @@ apis! {
     ListPartitionReassignmentsRequest   46 [0..=0]                 Forwarded; admin::reassignments::list;
     OffsetDeleteRequest                 47 [0..=0]                 Broker; groups::offsets::delete;
     DescribeClientQuotasRequest         48 [0..=1]                 Broker; security::client_quotas::describe;
+    AlterClientQuotasRequest            49 [0..=1]                 Forwarded; security::client_quotas::alter;
     DescribeUserScramCredentialsRequest 50 [0..=0]                 Both; security::scram::describe;
     AlterUserScramCredentialsRequest    51 [0..=0]                  Forwarded; security::scram::alter;
     DescribeQuorumRequest               55 [0..=2]                 Forwarded; cluster::quorum::forward_describe_quorum, cluster::quorum::describe_quorum;

@@ -2,6 +2,7 @@
 //! contains the throttle time, and the connection then reads no requests for that time.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use kafka_protocol::messages::{
     AddOffsetsToTxnResponse, AddPartitionsToTxnResponse, AllocateProducerIdsResponse,
@@ -25,13 +26,18 @@ use kafka_protocol::messages::{
     SyncGroupResponse, TxnOffsetCommitResponse, UnregisterBrokerResponse, UpdateFeaturesResponse,
     WriteTxnMarkersResponse,
 };
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::messages::{AlterClientQuotasResponse, ProduceRequest};
+use kafka_protocol::protocol::Request;
+use parking_lot::Mutex;
+use tracing::debug;
 
-use super::context::NodeContext;
+use super::summary::RequestSummary;
+use crate::os::clock;
 use crate::protocol::fetch::FetchResponseFrame;
 use crate::protocol::produce::ProduceResponseFrame;
 use crate::protocol::voter::VoterMessageResponse;
-use crate::security::quota::Quotas;
+use crate::security::quota::clients::{ClientQuotas, THROTTLING_MAX};
+use crate::security::quota::mutations::MutationQuota;
 use crate::security::session::Session;
 
 /// A response that may tell the client its throttle time.
@@ -61,6 +67,7 @@ macro_rules! without_throttle_time {
 }
 
 with_throttle_time! {
+    AlterClientQuotasResponse
     AlterConfigsResponse AlterPartitionReassignmentsResponse AlterReplicaLogDirsResponse
     ApiVersionsResponse ConsumerGroupDescribeResponse ConsumerGroupHeartbeatResponse
     CreateAclsResponse CreatePartitionsResponse CreateTopicsResponse DeleteAclsResponse
@@ -98,35 +105,132 @@ impl ThrottledResponse for FetchResponseFrame {
     }
 }
 
-/// Throttles the client of one request.
+/// Applies the quotas of a client to one of its requests. The longest of their delays applies.
 pub(super) struct ClientThrottle {
-    quotas: Arc<dyn Quotas>,
+    quotas: ClientQuotas,
     session: Arc<Session>,
-    client_id: Option<StrBytes>,
+    progress: Mutex<Progress>,
+}
+
+#[derive(Default)]
+struct Progress {
+    /// The part of the request's time that its quota has counted.
+    counted_time: Duration,
+    /// The delay that the bytes of a Produce request have caused.
+    produce_delay: Duration,
+    /// Whether neither the time of the request nor the bytes of its response count.
+    is_exempt: bool,
+    /// Whether a Fetch response may have records, and therefore gets no throttle time.
+    is_fetch_admitted: bool,
 }
 
 impl ClientThrottle {
-    /// Returns `None` if no quota is enforced, so that requests then pay nothing for quotas.
-    pub(super) fn new(ctx: &NodeContext) -> Option<Box<Self>> {
-        let quotas = ctx.node.quotas.as_ref()?;
-        Some(Box::new(Self {
-            quotas: quotas.clone(),
-            session: ctx.session.clone(),
-            client_id: ctx.client_id.clone(),
-        }))
+    pub(super) fn new(quotas: ClientQuotas, session: Arc<Session>) -> Self {
+        Self {
+            quotas,
+            session,
+            progress: Mutex::default(),
+        }
     }
 
-    /// Asks the quotas once the request was handled, and throttles the client if they demand it.
-    /// `response` is `None` if the client expects none.
-    pub(super) fn request_handled(&self, response: Option<&mut impl ThrottledResponse>) {
-        let client_id = self.client_id.as_ref().map(|id| id.as_str());
-        let millis = self.quotas.throttle_time_ms(&self.session, client_id);
-        if millis == 0 {
-            return;
-        }
-        self.session.read_pause.set_ms(millis);
-        if let Some(field) = response.and_then(ThrottledResponse::throttle_time_ms) {
-            *field = i32::try_from(millis).unwrap_or(i32::MAX);
+    /// Whether the time of the request must be measured.
+    pub(super) fn is_timed(&self) -> bool {
+        self.quotas.limits_request_time()
+    }
+
+    /// Exempts the request from all quotas but that of produced bytes.
+    pub(super) fn exempt(&self) {
+        self.progress.lock().is_exempt = true;
+    }
+
+    pub(super) fn mutation_quota(&self, is_strict: bool) -> MutationQuota {
+        self.quotas.mutation_quota(is_strict)
+    }
+
+    /// The most bytes of records that a Fetch response may have.
+    #[expect(clippy::cast_possible_truncation, reason = "the cast saturates")]
+    pub(super) fn fetch_bytes_max(&self) -> i32 {
+        match self.progress.lock().is_exempt {
+            true => i32::MAX,
+            false => self.quotas.fetch_bytes_max() as i32,
         }
     }
+
+    /// Returns the throttle time if a Fetch response must be sent without its records.
+    pub(super) fn hold_back_records(&self, bytes: usize) -> Option<i32> {
+        let mut progress = self.progress.lock();
+        if progress.is_exempt {
+            return None;
+        }
+        let now = clock::now();
+        let of_time = self.quotas.record_time(now, Duration::ZERO);
+        let millis = throttle_time_ms(self.quotas.fetch_delay(now, bytes).max(of_time));
+        progress.is_fetch_admitted = millis == 0;
+        (millis > 0).then_some(millis)
+    }
+
+    /// Counts a request whose handler has returned. Its response may still wait, and later requests
+    /// of the connection must not be executed meanwhile if its bytes have exceeded the quota.
+    pub(super) fn request_executed(&self, summary: &RequestSummary) {
+        let mut progress = self.progress.lock();
+        self.count_time(&mut progress, summary);
+        if summary.api_key == ProduceRequest::KEY {
+            progress.produce_delay = self.quotas.record_produced(clock::now(), summary.bytes_in);
+            self.pause(throttle_time_ms(progress.produce_delay));
+        }
+    }
+
+    /// Sets the throttle time of a response, and pauses the connection. The handler or the
+    /// controller may have set a throttle time already.
+    pub(super) fn response_ready(&self, summary: &RequestSummary, field: Option<&mut i32>) {
+        let mut progress = self.progress.lock();
+        if progress.is_fetch_admitted {
+            return;
+        }
+        let delay = self.count_time(&mut progress, summary);
+        let mut millis = throttle_time_ms(delay.max(progress.produce_delay));
+        if let Some(field) = field {
+            millis = millis.max(*field);
+            *field = millis;
+        }
+        if millis > 0 {
+            let Session {
+                listener,
+                peer,
+                principal,
+                ..
+            } = &*self.session;
+            let (user, api_key) = (principal.name(), summary.api_key);
+            debug!(%listener, %peer, user, api_key, millis, "a client is throttled");
+            self.pause(millis);
+        }
+    }
+
+    /// Counts what the response has cost.
+    pub(super) fn request_ended(&self, summary: &RequestSummary) {
+        let mut progress = self.progress.lock();
+        self.count_time(&mut progress, summary);
+        if progress.is_fetch_admitted {
+            self.quotas.record_fetched(clock::now(), summary.bytes_out);
+        }
+    }
+
+    fn count_time(&self, progress: &mut Progress, summary: &RequestSummary) -> Duration {
+        if progress.is_exempt || !self.is_timed() {
+            return Duration::ZERO;
+        }
+        let counted = std::mem::replace(&mut progress.counted_time, summary.busy);
+        self.quotas
+            .record_time(clock::now(), summary.busy - counted)
+    }
+
+    fn pause(&self, millis: i32) {
+        let millis = millis.min(throttle_time_ms(THROTTLING_MAX));
+        self.session.read_pause.set_ms(millis.unsigned_abs());
+    }
+}
+
+/// Rounds a delay up, so that a client that has waited for it is within its quota.
+pub(super) fn throttle_time_ms(delay: Duration) -> i32 {
+    i32::try_from(delay.as_nanos().div_ceil(1_000_000)).unwrap_or(i32::MAX)
 }

@@ -20,13 +20,20 @@ pub(crate) struct Window {
     pub(crate) sample: Duration,
     /// The length without the sample that is being filled. A burst may use the limit for this time.
     pub(crate) span: Duration,
+    /// The length of all samples.
+    pub(crate) whole: Duration,
 }
 
 impl Window {
     pub(crate) fn new(samples: i32, sample_seconds: i32) -> Self {
         let sample = Duration::from_secs(sample_seconds.unsigned_abs().into());
         let span = sample * (samples.unsigned_abs().max(2) - 1);
-        Self { sample, span }
+        let whole = sample * samples.unsigned_abs();
+        Self {
+            sample,
+            span,
+            whole,
+        }
     }
 }
 
@@ -57,7 +64,10 @@ impl Limit {
 
     /// The time in which the limit allows this amount; zero for a negative amount.
     pub(crate) fn time_for(&self, amount: f64) -> Duration {
-        let time = Duration::try_from_secs_f64(amount.max(0.0) / self.per_second);
+        if amount <= 0.0 {
+            return Duration::ZERO;
+        }
+        let time = Duration::try_from_secs_f64(amount / self.per_second);
         time.map_or(DELAY_MAX, |time| time.min(DELAY_MAX))
     }
 }
@@ -84,6 +94,27 @@ impl Rate {
             Some(_) | None => self.samples.push_back((now, amount)),
         }
         limit.time_for(self.excess())
+    }
+
+    /// Returns how long the sender of an amount must wait before it may add it: not at all unless
+    /// the limit is exceeded already.
+    pub(crate) fn delay_before(&mut self, now: Instant, amount: f64, limit: Limit) -> Duration {
+        self.update(now, limit);
+        let delay = limit.time_for(self.excess());
+        if delay.is_zero() || self.debt > 0.0 {
+            return delay;
+        }
+        // Nothing is repaid until the oldest sample leaves the window. Meanwhile, a sender that
+        // waits for a small excess only would return again and again.
+        let age = self.samples.front().map(|(began, _)| now - *began);
+        let until_repayment = limit.window.span.saturating_sub(age.unwrap_or_default());
+        delay + limit.time_for(amount).min(until_repayment)
+    }
+
+    /// The time in which the limit allows all that still counts.
+    pub(crate) fn time_for_total(&mut self, now: Instant) -> Duration {
+        self.move_window(now);
+        self.limit.time_for(self.total())
     }
 
     fn total(&self) -> f64 {

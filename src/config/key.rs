@@ -104,12 +104,12 @@ pub(crate) enum Flag {
     /// The option concerns the Java virtual machine or names a Java class.
     Java,
     FollowerReads,
-    Quotas,
     Kerberos,
     Assertions,
     Share,
     Streams,
     Telemetry,
+    Throttles,
     Tiered,
 }
 
@@ -120,12 +120,12 @@ impl Flag {
             Self::Inert => Some("the implementation does not need it"),
             Self::Java => Some("there is no Java virtual machine"),
             Self::FollowerReads => Some("this release does not direct consumers to followers"),
-            Self::Quotas => Some("this release does not enforce quotas"),
             Self::Kerberos => Some("Kerberos is not supported"),
             Self::Assertions => Some("this release does not request tokens with JWT assertions"),
             Self::Share => Some("this release does not support share groups"),
             Self::Streams => Some("this release does not support streams groups"),
             Self::Telemetry => Some("this release does not collect client metrics"),
+            Self::Throttles => Some("this release does not throttle replication"),
             Self::Tiered => Some("this release does not support tiered storage"),
         }
     }

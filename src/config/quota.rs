@@ -9,14 +9,14 @@ config_keys! {
 
     /// The number of bytes a second that may be produced to one broker before it throttles the
     /// client.
-    "producer_byte_rate": i64 = "9223372036854775807", Positive, Dynamic, Quotas;
+    "producer_byte_rate": i64 = "9223372036854775807", Positive, Dynamic;
     /// The number of bytes a second that may be fetched from one broker before it throttles the
     /// client.
-    "consumer_byte_rate": i64 = "9223372036854775807", Positive, Dynamic, Quotas;
+    "consumer_byte_rate": i64 = "9223372036854775807", Positive, Dynamic;
     /// The processing time that the requests of a client may take, in percent of one thread.
-    "request_percentage": f64 = "2.147483647E9", Positive, Dynamic, Quotas;
+    "request_percentage": f64 = "2.147483647E9", Positive, Dynamic;
     /// The number of partitions a second that may be created or deleted.
-    "controller_mutation_rate": f64 = "2.147483647E9", Positive, Dynamic, Quotas;
+    "controller_mutation_rate": f64 = "2.147483647E9", Positive, Dynamic;
 }
 
 config_keys! {
@@ -24,7 +24,7 @@ config_keys! {
     table IP_QUOTA_KEYS;
 
     /// The number of new connections a second from the IP address.
-    "connection_creation_rate": i32 = "2147483647", Positive, Dynamic, Quotas;
+    "connection_creation_rate": i32 = "2147483647", Positive, Dynamic;
 }
 
 config_keys! {
@@ -33,10 +33,10 @@ config_keys! {
 
     /// The number of bytes a second that leaders on this broker send for throttled replicas.
     "leader.replication.throttled.rate": i64 =
-        "9223372036854775807", AtLeast(0), ClusterWide, Quotas;
+        "9223372036854775807", AtLeast(0), ClusterWide, Throttles;
     /// The number of bytes a second that followers on this broker copy for throttled replicas.
     "follower.replication.throttled.rate": i64 =
-        "9223372036854775807", AtLeast(0), ClusterWide, Quotas;
+        "9223372036854775807", AtLeast(0), ClusterWide, Throttles;
     /// The number of bytes a second at which replicas move between the directories of this broker.
     "replica.alter.log.dirs.io.max.bytes.per.second": i64 =
         "9223372036854775807", AtLeast(0), ClusterWide;

@@ -20,6 +20,7 @@
 //! - `directories`: replicas in log directories.
 //! - `configs`: changes of dynamic configs.
 //! - `config_rules`: the interface that validates them.
+//! - `quotas`: changes of quotas.
 //! - `features`: changes of feature levels.
 //! - `producer_ids`: blocks of producer ids.
 //! - `scram`: the SCRAM credentials of users.
@@ -46,6 +47,7 @@ mod partitions;
 mod partitions_test;
 mod placement;
 mod producer_ids;
+mod quotas;
 mod reassign;
 pub(crate) mod requests;
 mod scram;
@@ -119,10 +121,10 @@ impl Controller {
             Event::RegisterController(e) => {
                 answer(state.register_controller(e), Answer::RegisterController)
             }
-            Event::CreateTopics(e) => answer(state.create_topics(&e), Answer::CreateTopics),
-            Event::DeleteTopics(e) => answer(state.delete_topics(&e), Answer::DeleteTopics),
+            Event::CreateTopics(e) => answer(state.create_topics(now, &e), Answer::CreateTopics),
+            Event::DeleteTopics(e) => answer(state.delete_topics(now, &e), Answer::DeleteTopics),
             Event::CreatePartitions(e) => {
-                answer(state.create_partitions(&e), Answer::CreatePartitions)
+                answer(state.create_partitions(now, &e), Answer::CreatePartitions)
             }
             Event::AllocateProducerIds(e) => {
                 answer(state.allocate_producer_ids(&e), Answer::AllocateProducerIds)
@@ -132,6 +134,9 @@ impl Controller {
                 Answer::IncrementalAlterConfigs,
             ),
             Event::AlterConfigs(e) => answer(state.alter_configs(&e), Answer::AlterConfigs),
+            Event::AlterClientQuotas(e) => {
+                answer(state.alter_client_quotas(&e), Answer::AlterClientQuotas)
+            }
             Event::UpdateFeatures(e) => answer(state.update_features(&e), Answer::UpdateFeatures),
             Event::AlterCredentials(e) => {
                 answer(state.alter_credentials(&e), Answer::AlterCredentials)

@@ -1,5 +1,7 @@
 //! The requests that the controller handles, and their replies.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use crate::base::{
@@ -8,10 +10,12 @@ use crate::base::{
 pub(crate) use crate::config::alter::{ConfigChange, ConfigOp};
 use crate::machine::request::define_requests;
 use crate::metadata::image::configs::{DynamicOptions, Resource};
+use crate::metadata::image::quotas::QuotaEntity;
 use crate::metadata::record::{Endpoint, FeatureRange, Record};
 use crate::protocol::codec::SecretBytes;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::principal::Principal;
+use crate::security::quota::mutations::MutationQuota;
 
 define_requests! {
     RegisterBroker -> Result<BrokerEpoch, Refusal>;
@@ -25,6 +29,7 @@ define_requests! {
     AllocateProducerIds -> Result<ProducerIdBlock, Refusal>;
     IncrementalAlterConfigs -> Result<Vec<(Resource, Result<(), Refusal>)>, Refusal>;
     AlterConfigs -> Result<Vec<(Resource, Result<(), Refusal>)>, Refusal>;
+    AlterClientQuotas -> Result<BTreeMap<QuotaEntity, Result<(), Refusal>>, Refusal>;
     UpdateFeatures -> Result<(), Refusal>;
     AlterCredentials -> Result<Vec<(String, Result<(), Refusal>)>, Refusal>;
     CreateToken -> Result<Result<CreatedToken, ErrorCode>, Refusal>;
@@ -122,6 +127,7 @@ pub(crate) struct RegisterController {
 pub(crate) struct CreateTopics {
     pub(crate) topics: Vec<NewTopic>,
     pub(crate) validate_only: bool,
+    pub(crate) quota: MutationQuota,
 }
 
 #[derive(Clone, Debug)]
@@ -157,6 +163,7 @@ pub(crate) struct CreatedTopic {
 #[derive(Clone, Debug)]
 pub(crate) struct DeleteTopics {
     pub(crate) topics: Vec<TopicNameOrId>,
+    pub(crate) quota: MutationQuota,
 }
 
 /// The name or the id of a topic. An invalid request may contain both or neither.
@@ -177,6 +184,7 @@ pub(crate) struct DeleteTopicResult {
 pub(crate) struct CreatePartitions {
     pub(crate) topics: Vec<NewPartitions>,
     pub(crate) validate_only: bool,
+    pub(crate) quota: MutationQuota,
 }
 
 /// The new total number of partitions of a topic.
@@ -213,6 +221,21 @@ pub(crate) struct IncrementalAlterConfigs {
 pub(crate) struct AlterConfigs {
     pub(crate) resources: Vec<(Resource, NamedValues<String>)>,
     pub(crate) validate_only: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct AlterClientQuotas {
+    pub(crate) alterations: Vec<QuotaAlteration>,
+    pub(crate) validate_only: bool,
+}
+
+/// The quotas to set and to remove for one entity.
+#[derive(Clone, Debug)]
+pub(crate) struct QuotaAlteration {
+    pub(crate) entity: QuotaEntity,
+    /// Whether the entity has an `ip` that is neither an address nor a known host.
+    pub(crate) has_unknown_host: bool,
+    pub(crate) changes: NamedValues<f64>,
 }
 
 #[derive(Clone, Debug)]

@@ -253,6 +253,7 @@ impl TestCluster {
         let request = CreateTopics {
             topics: vec![topic],
             validate_only: false,
+            quota: Default::default(),
         };
         self.send(request).map(|mut reply| reply.remove(0).1)?
     }

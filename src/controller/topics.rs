@@ -7,6 +7,7 @@ use std::sync::Arc;
 use tracing::info;
 
 use crate::base::{LeaderEpoch, NodeId, PartitionEpoch, TopicId};
+use crate::machine::Now;
 use crate::metadata::image::configs::{DynamicOptions, Resource};
 use crate::metadata::image::topics::{LeaderRecovery, Partition, Topic};
 use crate::metadata::names;
@@ -30,6 +31,7 @@ impl ControllerState {
     /// Handles CreateTopics. An invalid topic does not prevent the creation of the others.
     pub(super) fn create_topics(
         &self,
+        now: Now,
         request: &CreateTopics,
     ) -> ControllerResult<ResultsByTopicName<CreatedTopic>> {
         let duplicates = duplicate_names(request.topics.iter().map(|topic| topic.name.as_str()));
@@ -41,7 +43,8 @@ impl ControllerState {
         let mut records = Vec::new();
         let mut reply = Vec::new();
         for topic in wanted() {
-            let created = self.create_topic(topic, &mut records);
+            let take_quota = |partitions| request.quota.take(now.instant, partitions);
+            let created = self.create_topic(topic, take_quota, &mut records);
             reply.push((topic.name.clone(), created));
         }
         for name in duplicates {
@@ -80,6 +83,7 @@ impl ControllerState {
     fn create_topic(
         &self,
         topic: &NewTopic,
+        take_quota: impl FnOnce(usize) -> Result<(), Refusal>,
         records: &mut Vec<Record>,
     ) -> Result<CreatedTopic, Refusal> {
         self.check_new_name(&topic.name)?;
@@ -90,6 +94,7 @@ impl ControllerState {
         } else {
             self.manual_partitions(topic)?
         };
+        take_quota(partitions.len())?;
         let topic_id = self.new_topic_id();
         let first = partitions.first().map_or(0, |p| p.replicas.len());
         let created = CreatedTopic {
@@ -292,6 +297,7 @@ impl ControllerState {
 
     pub(super) fn delete_topics(
         &self,
+        now: Now,
         request: &DeleteTopics,
     ) -> ControllerResult<Vec<DeleteTopicResult>> {
         let mut reply = Vec::new();
@@ -313,10 +319,13 @@ impl ControllerState {
                 let message = "The provided topic name maps to an ID that was already supplied.";
                 Err(Refusal::new(ErrorCode::InvalidRequest, message))
             } else {
+                let partitions = topic.map_or(0, |topic| topic.partitions.len());
+                request.quota.take(now.instant, partitions)
+            };
+            if result.is_ok() {
                 info!(topic = name, id = %topic_id, "deleting topic");
                 records.push(Record::RemoveTopic(RemoveTopicRecord { topic_id }));
-                Ok(())
-            };
+            }
             let topic_id = Some(topic_id);
             let topic = TopicNameOrId { name, topic_id };
             reply.push(DeleteTopicResult { topic, result });
@@ -348,6 +357,7 @@ impl ControllerState {
 
     pub(super) fn create_partitions(
         &self,
+        now: Now,
         request: &CreatePartitions,
     ) -> ControllerResult<ResultsByTopicName<()>> {
         let duplicates = duplicate_names(request.topics.iter().map(|topic| topic.name.as_str()));
@@ -360,7 +370,8 @@ impl ControllerState {
             if duplicates.contains(topic.name.as_str()) {
                 continue;
             }
-            let result = self.add_partitions(topic, &mut records);
+            let take_quota = |partitions| request.quota.take(now.instant, partitions);
+            let result = self.add_partitions(topic, take_quota, &mut records);
             reply.push((topic.name.clone(), result));
             if records.len() > MAX_RECORDS {
                 break;
@@ -372,6 +383,7 @@ impl ControllerState {
     fn add_partitions(
         &self,
         request: &NewPartitions,
+        take_quota: impl FnOnce(usize) -> Result<(), Refusal>,
         records: &mut Vec<Record>,
     ) -> Result<(), Refusal> {
         let topic = self.image.topics.topic_by_name(&request.name);
@@ -400,6 +412,7 @@ impl ControllerState {
                 partitions.collect::<Result<_, _>>()?
             }
         };
+        take_quota(additional)?;
         push_partition_records(records, topic.id, current_count, partitions);
         Ok(())
     }

@@ -38,6 +38,7 @@ fn duplicate_and_invalid_topic_names_are_refused() {
             new_topic("x", 2, 1),
         ],
         validate_only: false,
+        quota: Default::default(),
     };
     let reply = cluster.send(request).unwrap();
     assert_eq!(reply.len(), 2);
@@ -140,6 +141,7 @@ fn a_validate_only_request_creates_no_topic() {
     let request = CreateTopics {
         topics: vec![new_topic("t", 3, 1)],
         validate_only: true,
+        quota: Default::default(),
     };
     let reply = cluster.send(request).unwrap();
     assert_eq!(reply[0].1.as_ref().unwrap().num_partitions, 3);
@@ -195,7 +197,12 @@ fn topics_can_be_deleted_by_name_or_id() {
             ..name("a")
         },
     ];
-    let reply = cluster.send(DeleteTopics { topics }).unwrap();
+    let reply = cluster
+        .send(DeleteTopics {
+            topics,
+            quota: Default::default(),
+        })
+        .unwrap();
     let results = reply.iter().map(|deleted| match &deleted.result {
         Ok(()) => deleted.topic.name.as_deref().unwrap(),
         Err(refusal) => refusal.message_or_default(),
@@ -229,6 +236,7 @@ fn partitions_can_be_added_to_a_topic() {
                 assignments,
             }],
             validate_only: false,
+            quota: Default::default(),
         };
         cluster.send(request).map(|mut reply| reply.remove(0).1)
     };

@@ -506,10 +506,12 @@ impl<S: Service> Connection<S> {
     /// Reads nothing while the client is throttled. Its requests wait in the socket, as in Kafka.
     async fn pause_reading(&mut self) -> Result<(), EndReason> {
         release_buffer(&mut self.frames);
+        let pause = self.session.read_pause.take();
+        self.guard.record_pause(pause);
         tokio::select! {
             biased;
             () = self.context.tasks.stopped() => {}
-            () = clock::sleep(self.session.read_pause.take()) => {}
+            () = clock::sleep(pause) => {}
         }
         Ok(())
     }

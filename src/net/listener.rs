@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use tracing::{debug, info, warn};
 
 use super::Service;
+use super::address_quotas::AddressQuotas;
 use super::authenticate::Authentication;
 use super::budget::RequestBudget;
 use super::connection::{self, ListenerContext};
@@ -18,6 +19,7 @@ use crate::os::clock;
 use crate::os::net::{TcpListener, TcpStream};
 use crate::os::tasks::{Tasks, WorkerPool};
 use crate::security::principal::Principal;
+use crate::security::quota::addresses::AddressRates;
 use crate::security::session::{ListenerKind, ReadPause, Session};
 use crate::security::tls::ListenerTls;
 
@@ -40,6 +42,7 @@ pub(crate) struct Listener {
 #[derive(Clone)]
 pub(crate) struct ListenerGroup {
     pub(crate) connections: Arc<Connections>,
+    pub(crate) address_rates: Arc<AddressRates>,
     pub(crate) budget: Arc<RequestBudget>,
     pub(crate) workers: Arc<WorkerPool>,
     pub(crate) options: Arc<Options>,
@@ -110,10 +113,21 @@ impl<S: Service> Acceptor<S> {
     async fn accept_connections(self) {
         let mut rules =
             CurrentLimits::read_options(self.group.options.current(), &self.listener.name).await;
+        let mut quotas = AddressQuotas::new(
+            self.listener.name.clone(),
+            self.group.address_rates.clone(),
+            self.context.tasks.clone(),
+        );
+        quotas.refresh(self.context.service.address_limits());
         let mut next_warning = clock::now();
         loop {
             match self.listener.socket.accept().await {
                 Ok((stream, peer)) => {
+                    // A refused connection does not count for the limits that all addresses share.
+                    quotas.refresh(self.context.service.address_limits());
+                    let Some(stream) = quotas.admit(stream, peer, rules.limits.window) else {
+                        continue;
+                    };
                     self.wait_for_capacity(&mut rules).await;
                     self.start_connection(&rules.limits, stream, peer);
                 }

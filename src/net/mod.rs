@@ -2,6 +2,7 @@
 //!
 //! - `listener`: accepts connections.
 //! - `limits`: the most connections, and the highest rate of new ones.
+//! - `address_quotas`: the rate of new connections from each IP address.
 //! - `registry`: all open connections of a node; closes idle ones.
 //! - `connection`: the task that serves one connection.
 //! - `authenticate`: the SASL login of a connection.
@@ -17,6 +18,7 @@
 //! - `tls_records`: the records of TLS 1.3, encrypted in place.
 //! - `tls_buffer`: their memory.
 
+mod address_quotas;
 pub(crate) mod authenticate;
 pub(crate) mod budget;
 mod buffers;
@@ -42,12 +44,18 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::protocol::chunk::Chunks;
 use crate::protocol::error::Refusal;
+use crate::security::quota::limits::AddressLimits;
 use crate::security::session::Session;
 
 /// Executes the requests that arrive on connections, and returns their responses.
 pub(crate) trait Service: Send + Sync + 'static {
     /// The most bytes that a request frame may have (`socket.request.max.bytes`).
     fn frame_limit(&self) -> usize;
+
+    /// The current quotas of IP addresses.
+    fn address_limits(&self) -> Arc<AddressLimits> {
+        Arc::default()
+    }
 
     /// Executes one request. The connection's next request starts only after this future completes.
     /// While it waits, responses to earlier requests are sent.

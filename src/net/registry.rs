@@ -310,6 +310,15 @@ impl ConnectionGuard {
         self.connection.deny_exit();
     }
 
+    /// Lets the idle period begin after a pause in which the client is throttled.
+    pub(super) fn record_pause(&self, pause: Duration) {
+        let pause_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
+        let end_ms = self.connections.elapsed_ms().saturating_add(pause_ms);
+        self.connection
+            .last_active_ms
+            .store(end_ms, Ordering::Relaxed);
+    }
+
     /// Restarts the idle period, after bytes were read or written.
     pub(super) fn record_activity(&self) {
         let last_active_ms = &self.connection.last_active_ms;

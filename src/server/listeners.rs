@@ -76,6 +76,7 @@ impl BoundListeners {
         let among_others = self.bound.len() > 1 && self.kind == ListenerKind::Broker;
         let group = ListenerGroup {
             connections: Connections::new(),
+            address_rates: Arc::default(),
             budget: RequestBudget::new(config.queued_max_request_bytes, config.queued_max_requests),
             workers: node.workers.clone(),
             options: node.options.clone(),

@@ -12,6 +12,7 @@ use crate::config::Membership;
 use crate::config::options::Options;
 use crate::os::tasks::{Tasks, WorkerPool};
 use crate::quorum::{PublishedImage, QuorumView};
+use crate::security::quota::clients::ClientRates;
 use crate::security::tls::TlsListeners;
 
 pub(super) struct NodeParts {
@@ -58,7 +59,7 @@ impl NodeParts {
             quorum: self.quorum.clone(),
             shutdown: listener_tasks.clone(),
             authorizer: None,
-            quotas: None,
+            client_rates: ClientRates::new(self.options.startup_config()),
         })
     }
 }

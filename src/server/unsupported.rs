@@ -7,7 +7,6 @@ use super::fault::Fault;
 use crate::config::BrokerConfig;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::metadata::image::quotas::QuotaEntity;
 use crate::security::principal::Principal;
 
 /// The number of names that one warning lists.
@@ -77,6 +76,13 @@ fn unsupported_options(config: &BrokerConfig) -> Vec<String> {
     if !config.authorizer_class_name.trim().is_empty() {
         notices.push("authorizer.class.name is not applied: every client may do everything".into());
     }
+    if config.given.contains_key("client.quota.callback.class") {
+        notices.push(
+            "client.quota.callback.class is not applied: clients have the quotas that are set for \
+             their users and client ids"
+                .into(),
+        );
+    }
     if config.remote_log_storage_system_enable {
         notices.push(
             "remote.log.storage.system.enable is not applied: all segments stay on local disks"
@@ -93,18 +99,6 @@ fn unsupported_metadata(image: &MetadataImage) -> Vec<String> {
         notices.push(format!(
             "access control entries are not enforced: every client may do everything that the \
              {acls} entries of this cluster forbid"
-        ));
-    }
-    let quotas = image.quotas.sorted();
-    if !quotas.is_empty() {
-        let limits = quotas.into_iter().map(|(entity, limits)| {
-            let limit = |(name, value): (&String, &f64)| format!("{name}={value}");
-            let limits: Vec<String> = limits.iter().map(limit).collect();
-            format!("{} ({})", describe_quota_entity(entity), limits.join(", "))
-        });
-        notices.push(format!(
-            "client quotas are not enforced: these clients are not throttled: {}",
-            join_names(limits)
         ));
     }
     let tiered = image
@@ -127,15 +121,6 @@ fn unsupported_metadata(image: &MetadataImage) -> Vec<String> {
     notices
 }
 
-/// The clients to which a quota applies, as `user alice, client-id reports`.
-fn describe_quota_entity(entity: &QuotaEntity) -> String {
-    let part = |(kind, name): (&String, &Option<String>)| match name {
-        Some(name) => format!("{kind} {name}"),
-        None => format!("every other {kind}"),
-    };
-    entity.iter().map(part).collect::<Vec<_>>().join(", ")
-}
-
 fn join_names(names: impl ExactSizeIterator<Item = String>) -> String {
     let more = names.len().saturating_sub(MAX_NAMES);
     let listed: Vec<String> = names.take(MAX_NAMES).collect();
@@ -148,7 +133,7 @@ fn join_names(names: impl ExactSizeIterator<Item = String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::record::{ClientQuotaRecord, ConfigRecord, QuotaEntityPart, Record};
+    use crate::metadata::record::{ConfigRecord, Record};
 
     fn image(records: impl IntoIterator<Item = Record>) -> MetadataImage {
         let mut image = MetadataImage::default();
@@ -156,18 +141,6 @@ mod tests {
             image.replay(&record).unwrap();
         }
         image
-    }
-
-    fn quota(kind: &str, name: Option<&str>, rate: f64) -> Record {
-        Record::ClientQuota(ClientQuotaRecord {
-            entity: vec![QuotaEntityPart {
-                entity_type: kind.to_owned(),
-                entity_name: name.map(str::to_owned),
-            }],
-            key: "producer_byte_rate".to_owned(),
-            value: rate,
-            remove: false,
-        })
     }
 
     #[test]
@@ -178,29 +151,9 @@ mod tests {
     }
 
     #[test]
-    fn quotas_are_named_with_their_clients_once() {
-        let image = image([
-            quota("client-id", Some("reports"), 1000.0),
-            quota("user", None, 2.5),
-        ]);
-        assert_eq!(
-            unsupported_metadata(&image),
-            [
-                "client quotas are not enforced: these clients are not throttled: client-id reports \
-                 (producer_byte_rate=1000), every other user (producer_byte_rate=2.5)"
-            ]
-        );
-    }
-
-    #[test]
     fn a_long_list_is_cut_short() {
-        let name = |n| quota("client-id", Some(&format!("client-{n:02}")), 1.0);
-        let notices = unsupported_metadata(&image((0..12).map(name)));
-        assert_eq!(notices.len(), 1);
-        assert!(
-            notices[0].ends_with("client-09 (producer_byte_rate=1) and 2 more"),
-            "{notices:?}"
-        );
+        let names = join_names((0..12).map(|n| format!("topic-{n:02}")));
+        assert!(names.ends_with("topic-09 and 2 more"), "{names}");
     }
 
     #[test]

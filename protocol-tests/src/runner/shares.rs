@@ -33,6 +33,7 @@ const SHARES: &[(&str, Share)] = &[
     ("large_groups_rebalance_evenly", Share::None),
     ("groups_read_every_record", Share::None),
     ("groups_outlast_a_full_disk", Share::None),
+    ("clients_keep_to_their_quotas", Share::None),
     ("kcat_returns_every_byte", Share::None),
     ("protocol::containers", Share::None),
     ("quorum_survives_lost_controllers", Share::None),

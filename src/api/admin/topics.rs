@@ -5,6 +5,8 @@
 //!   on this broker.
 //! - DeleteTopics: v3 TOPIC_DELETION_DISABLED · v5 error messages · v6 topic ids (KIP-516). The
 //!   response is sent once the topic's name can be used again; its files are deleted later.
+//! - THROTTLING_QUOTA_EXCEEDED (KIP-599) exists from CreateTopics v6, DeleteTopics v5 and
+//!   CreatePartitions v3 on. Older requests are executed, and their client is delayed.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
@@ -27,6 +29,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::api::controller::{ControllerContext, check_timeout};
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::{error_message, invalid_request, specific_error_message, topic_name};
+use crate::api::throttle::throttle_time_ms;
 use crate::base::{NodeId, TopicId};
 use crate::config::describe;
 use crate::controller::requests::{
@@ -34,8 +37,10 @@ use crate::controller::requests::{
     NewTopic, ReplicaAssignment, TopicNameOrId,
 };
 use crate::metadata::names;
+use crate::os::clock;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::acl::{Operation, Resource};
+use crate::security::quota::mutations::MutationQuota;
 
 fn carries_created_topic(version: i16) -> bool {
     version >= 5
@@ -47,6 +52,22 @@ fn carries_topic_id(version: i16) -> bool {
 
 fn carries_topic_states(version: i16) -> bool {
     version >= 6
+}
+
+/// The quota of a request whose API can refuse topics for it from version `strict_since` on.
+fn mutation_quota(ctx: &ControllerContext, strict_since: i16) -> MutationQuota {
+    let throttle = ctx.throttle.as_ref();
+    let quota = throttle.map(|it| it.mutation_quota(ctx.version >= strict_since));
+    quota.unwrap_or_default()
+}
+
+fn remaining_delay_ms(quota: &MutationQuota) -> i32 {
+    throttle_time_ms(quota.delay(clock::now()))
+}
+
+/// The error message for one topic. Kafka has none for an exceeded quota.
+fn topic_error_message(refusal: &Refusal) -> Option<StrBytes> {
+    error_message(refusal).filter(|_| refusal.code != ErrorCode::ThrottlingQuotaExceeded)
 }
 
 impl Refuse for CreateTopicsRequest {
@@ -77,8 +98,10 @@ pub(in crate::api) async fn create(
     }
     let topics = request.topics.iter();
     let topics = topics.filter(|topic| !refused.contains(topic.name.as_str()));
+    let quota = mutation_quota(&ctx, 6);
     let controller_request = CreateTopics {
         topics: topics.map(new_topic).collect(),
+        quota: quota.clone(),
         validate_only: request.validate_only,
     };
     let results = match controller_request.topics.is_empty() {
@@ -93,6 +116,7 @@ pub(in crate::api) async fn create(
     let refused = refused.into_iter();
     let refused = refused.map(|name| refused_topic_result(name, &refusal));
     Ok(CreateTopicsResponse::default()
+        .with_throttle_time_ms(remaining_delay_ms(&quota))
         .with_topics(topics.chain(refused).collect())
         .into())
 }
@@ -163,7 +187,7 @@ fn refused_topic_result(name: &str, refusal: &Refusal) -> CreatableTopicResult {
     CreatableTopicResult::default()
         .with_name(topic_name(name))
         .with_error_code(refusal.code.code())
-        .with_error_message(error_message(refusal))
+        .with_error_message(topic_error_message(refusal))
 }
 
 impl Refuse for DeleteTopicsRequest {
@@ -195,13 +219,19 @@ pub(in crate::api) async fn delete(
         check_timeout(request.timeout_ms)?;
     }
     let (topics, refused) = authorize_deletions(&ctx, topics);
-    let results = match topics.is_empty() {
+    let quota = mutation_quota(&ctx, 5);
+    let controller_request = DeleteTopics {
+        topics,
+        quota: quota.clone(),
+    };
+    let results = match controller_request.topics.is_empty() {
         true => Vec::new(),
-        false => ctx.send_to_controller(DeleteTopics { topics }).await?,
+        false => ctx.send_to_controller(controller_request).await?,
     };
     let results = results.into_iter().chain(refused);
     let results = results.map(|result| deletion_result(ctx.version, result));
     Ok(DeleteTopicsResponse::default()
+        .with_throttle_time_ms(remaining_delay_ms(&quota))
         .with_responses(results.collect())
         .into())
 }
@@ -283,7 +313,7 @@ fn deletion_result(version: i16, deleted: DeleteTopicResult) -> DeletableTopicRe
     if let Err(refusal) = deleted.result {
         result.error_code = refusal.code.code();
         if version >= 5 {
-            result.error_message = error_message(&refusal);
+            result.error_message = topic_error_message(&refusal);
         }
     }
     result
@@ -327,8 +357,10 @@ pub(in crate::api) async fn create_partitions(
             assignments: assignments.map(|all| all.iter().map(node_ids).collect()),
         }
     });
+    let quota = mutation_quota(&ctx, 3);
     let controller_request = CreatePartitions {
         topics: topics.collect(),
+        quota: quota.clone(),
         validate_only: request.validate_only,
     };
     let mut results = match controller_request.topics.is_empty() {
@@ -344,6 +376,7 @@ pub(in crate::api) async fn create_partitions(
     let results = results.iter();
     let results = results.map(|(name, result)| create_partitions_result(name, result));
     Ok(CreatePartitionsResponse::default()
+        .with_throttle_time_ms(remaining_delay_ms(&quota))
         .with_results(results.collect())
         .into())
 }

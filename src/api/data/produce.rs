@@ -148,6 +148,10 @@ pub(in crate::api) async fn produce(
     ctx: RequestContext,
     request: Arc<ProduceRequest>,
 ) -> Result<Reply<ProduceResponseFrame>, Refusal> {
+    // As in Kafka, only the bytes of a request without a response count for quotas.
+    if let Some(throttle) = ctx.throttle.as_ref().filter(|_| request.acks == 0) {
+        throttle.exempt();
+    }
     refuse_transactional_records(&ctx, &request)?;
     let timeout_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
     let received = clock::now();

@@ -1,24 +1,29 @@
-//! DescribeClientQuotas: versions 0-1 (KIP-546). v1 is flexible.
-//!
-//! The quotas come from metadata that was written by Kafka; this broker does not enforce them.
+//! DescribeClientQuotas and AlterClientQuotas: versions 0-1 (KIP-546). v1 is flexible.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kafka_protocol::messages::alter_client_quotas_request::EntryData as RequestedEntry;
+use kafka_protocol::messages::alter_client_quotas_response::{
+    EntityData as AlteredEntity, EntryData as AlteredEntry,
+};
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
 use kafka_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
-use kafka_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
+use kafka_protocol::messages::{
+    AlterClientQuotasRequest, AlterClientQuotasResponse, DescribeClientQuotasRequest,
+    DescribeClientQuotasResponse,
+};
 
 use crate::api::context::RequestContext;
+use crate::api::controller::ControllerContext;
 use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{invalid_request, specific_error_message, to_str_bytes};
+use crate::api::text::{error_message, invalid_request, specific_error_message, to_str_bytes};
+use crate::controller::requests::{AlterClientQuotas, QuotaAlteration};
 use crate::metadata::image::quotas::QuotaEntity;
+use crate::os::net;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::acl::{Operation, Resource};
-
-const USER: &str = "user";
-const CLIENT_ID: &str = "client-id";
-const IP: &str = "ip";
+use crate::security::quota::limits::{CLIENT_ID, IP, USER, parse_address};
 
 impl Refuse for DescribeClientQuotasRequest {
     type Response = DescribeClientQuotasResponse;
@@ -140,6 +145,89 @@ impl<'a> RequiredName<'a> {
             (other, _) => Err(invalid_request(format!("Unknown match type {other}"))),
         }
     }
+}
+
+impl Refuse for AlterClientQuotasRequest {
+    type Response = AlterClientQuotasResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> AlterClientQuotasResponse {
+        // Kafka sends the default message. Another one would also be repeated for each entry.
+        let message = error_message(&refusal.code.into());
+        let entries = self.entries.iter().map(|entry| {
+            let parts = entry.entity.iter().map(|part| {
+                AlteredEntity::default()
+                    .with_entity_type(part.entity_type.clone())
+                    .with_entity_name(part.entity_name.clone())
+            });
+            AlteredEntry::default()
+                .with_entity(parts.collect())
+                .with_error_code(refusal.code.code())
+                .with_error_message(message.clone())
+        });
+        AlterClientQuotasResponse::default().with_entries(entries.collect())
+    }
+}
+
+/// Sets and removes quotas. The response has one entry for each distinct entity.
+pub(in crate::api) async fn alter(
+    ctx: ControllerContext,
+    request: Arc<AlterClientQuotasRequest>,
+) -> Result<Reply<AlterClientQuotasResponse>, Refusal> {
+    ctx.authorize_on_cluster(Operation::AlterConfigs)?;
+    let mut alterations = Vec::with_capacity(request.entries.len());
+    for entry in &request.entries {
+        alterations.push(to_alteration(entry).await);
+    }
+    let controller_request = AlterClientQuotas {
+        alterations,
+        validate_only: request.validate_only,
+    };
+    let results = ctx.send_to_controller(controller_request).await?;
+    let entries = results.into_iter().map(|(entity, result)| {
+        // The order is that of Kafka's hash map.
+        let mut parts = Vec::from_iter(entity);
+        parts.sort_by_key(|(kind, _)| kind == IP);
+        let parts = parts.into_iter().map(|(kind, name)| {
+            AlteredEntity::default()
+                .with_entity_type(kind.into())
+                .with_entity_name(name.map(Into::into))
+        });
+        let refusal = result.err();
+        AlteredEntry::default()
+            .with_entity(parts.collect())
+            .with_error_code(refusal.as_ref().map_or(0, |it| it.code.code()))
+            .with_error_message(refusal.as_ref().and_then(specific_error_message))
+    });
+    Ok(AlterClientQuotasResponse::default()
+        .with_entries(entries.collect())
+        .into())
+}
+
+/// If an entity has a type twice, the last name counts.
+async fn to_alteration(entry: &RequestedEntry) -> QuotaAlteration {
+    let mut entity = QuotaEntity::new();
+    for part in &entry.entity {
+        let name = part.entity_name.as_ref().map(ToString::to_string);
+        entity.insert(part.entity_type.to_string(), name);
+    }
+    let has_unknown_host = match entity.get(IP) {
+        Some(Some(name)) if entity.len() == 1 => !is_address_or_host(name).await,
+        _ => false,
+    };
+    let changes = entry.ops.iter();
+    let changes = changes.map(|op| (op.key.to_string(), (!op.remove).then_some(op.value)));
+    QuotaAlteration {
+        entity,
+        has_unknown_host,
+        changes: changes.collect(),
+    }
+}
+
+/// Text that cannot be a host name is not passed to the resolver.
+async fn is_address_or_host(name: &str) -> bool {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
+    parse_address(name).is_some()
+        || (name.chars().all(is_allowed) && net::resolve(name, 0).await.is_ok())
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 //! - `scram`: describes and changes SCRAM credentials.
 //! - `tokens`: creates, renews, expires and describes delegation tokens.
 //! - `acls`: describes, creates and deletes ACLs.
-//! - `client_quotas`: describes the quotas of clients.
+//! - `client_quotas`: describes and changes the quotas of clients.
 
 pub(super) mod acls;
 pub(super) mod client_quotas;

@@ -8,9 +8,10 @@ macro_rules! metadata_keys {
     /// The length of each time window for the rates of clients.
     "quota.window.size.seconds" quota_window_size_seconds: i32 = "1", AtLeast(1), ReadOnly;
     /// The number of time windows over which changes of topics are measured.
-    "controller.quota.window.num": i32 = "11", AtLeast(1), ReadOnly, Quotas;
+    "controller.quota.window.num" controller_quota_window_num: i32 = "11", AtLeast(1), ReadOnly;
     /// The length of each time window for changes of topics.
-    "controller.quota.window.size.seconds": i32 = "1", AtLeast(1), ReadOnly, Quotas;
+    "controller.quota.window.size.seconds"
+        controller_quota_window_size_seconds: i32 = "1", AtLeast(1), ReadOnly;
     /// The Java class that determines the quotas of clients.
     "client.quota.callback.class": Option<Class> = Null, Any, ReadOnly, Java;
     /// The Java classes that export metrics.

@@ -4,18 +4,40 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use crate::metadata::record::{ClientQuotaRecord, QuotaEntityPart, Record};
+use crate::security::quota::limits::{
+    AddressLimits, CLIENT_ID, ClientLimits, EntityName, IP, USER,
+};
 
 /// The entity that a quota applies to: a name for each entity type (user, client-id, ip), where
 /// `None` means the default entity.
 pub(crate) type QuotaEntity = BTreeMap<String, Option<String>>;
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Quotas(Arc<HashMap<QuotaEntity, Arc<BTreeMap<String, f64>>>>);
+pub(crate) struct Quotas {
+    by_entity: Arc<HashMap<QuotaEntity, Arc<BTreeMap<String, f64>>>>,
+    /// The same values in the forms that requests and listeners need.
+    of_clients: Arc<ClientLimits>,
+    of_addresses: Arc<AddressLimits>,
+}
 
 impl Quotas {
+    /// The quotas of users and client ids; `None` if there is no quota at all.
+    pub(crate) fn of_clients(&self) -> Option<&ClientLimits> {
+        (!self.by_entity.is_empty()).then_some(&self.of_clients)
+    }
+
+    /// The quotas of IP addresses, which are at the same place in memory until they change.
+    pub(crate) fn of_addresses(&self) -> Arc<AddressLimits> {
+        self.of_addresses.clone()
+    }
+
+    pub(crate) fn value(&self, entity: &QuotaEntity, key: &str) -> Option<f64> {
+        self.by_entity.get(entity)?.get(key).copied()
+    }
+
     /// All entities that have quotas, sorted.
     pub(crate) fn sorted(&self) -> Vec<(&QuotaEntity, &Arc<BTreeMap<String, f64>>)> {
-        let mut all: Vec<_> = self.0.iter().collect();
+        let mut all: Vec<_> = self.by_entity.iter().collect();
         all.sort_by_key(|(entity, _)| *entity);
         all
     }
@@ -24,7 +46,12 @@ impl Quotas {
         let parts = record.entity.iter();
         let parts = parts.map(|part| (part.entity_type.clone(), part.entity_name.clone()));
         let entity: QuotaEntity = parts.collect();
-        let quotas = Arc::make_mut(&mut self.0);
+        self.index(
+            &entity,
+            &record.key,
+            (!record.remove).then_some(record.value),
+        );
+        let quotas = Arc::make_mut(&mut self.by_entity);
         if !record.remove {
             let keys = quotas.entry(entity).or_default();
             Arc::make_mut(keys).insert(record.key.clone(), record.value);
@@ -36,27 +63,36 @@ impl Quotas {
         }
     }
 
+    fn index(&mut self, entity: &QuotaEntity, key: &str, value: Option<f64>) {
+        if let Some(name) = entity.get(IP) {
+            return Arc::make_mut(&mut self.of_addresses).set(name.as_deref(), key, value);
+        }
+        let [user, client_id] = [USER, CLIENT_ID].map(|kind| match entity.get(kind) {
+            Some(Some(name)) => EntityName::Given(name),
+            Some(None) => EntityName::Default,
+            None => EntityName::Omitted,
+        });
+        Arc::make_mut(&mut self.of_clients).set(user, client_id, key, value);
+    }
+
     pub(super) fn append_records(&self, out: &mut Vec<Record>) {
         for (entity, keys) in self.sorted() {
-            for (key, value) in keys.iter() {
-                out.push(Record::ClientQuota(ClientQuotaRecord {
-                    entity: entity_parts(entity),
-                    key: key.clone(),
-                    value: *value,
-                    remove: false,
-                }));
-            }
+            let values = keys.iter();
+            out.extend(values.map(|(key, value)| quota_record(entity, key, Some(*value))));
         }
     }
 }
 
-/// Converts a quota entity to its form in a record.
-fn entity_parts(entity: &QuotaEntity) -> Vec<QuotaEntityPart> {
-    let parts = entity
-        .iter()
-        .map(|(entity_type, entity_name)| QuotaEntityPart {
-            entity_type: entity_type.clone(),
-            entity_name: entity_name.clone(),
-        });
-    parts.collect()
+/// The record that sets a quota, or removes it if there is no value.
+pub(crate) fn quota_record(entity: &QuotaEntity, key: &str, value: Option<f64>) -> Record {
+    let parts = entity.iter().map(|(kind, name)| QuotaEntityPart {
+        entity_type: kind.clone(),
+        entity_name: name.clone(),
+    });
+    Record::ClientQuota(ClientQuotaRecord {
+        entity: parts.collect(),
+        key: key.to_owned(),
+        value: value.unwrap_or_default(),
+        remove: value.is_none(),
+    })
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
 use protocol_tests::Broker;
+use protocol_tests::quotas::alteration;
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
 use protocol_tests::wire::{
     Connection, api_versions, create_topics, fetch, group_id, list_offsets, metadata, produce,
@@ -472,6 +473,13 @@ fn add_security_requests(requests: &mut RequestsByApi) {
             .with_match_type(2)
             .with_match(None);
         DescribeClientQuotasRequest::default().with_components(vec![users])
+    });
+    add_request(requests, 0, |_| {
+        let entry = alteration(
+            &[("user", Some("ann"))],
+            &[("producer_byte_rate", Some(1.0))],
+        );
+        AlterClientQuotasRequest::default().with_entries(vec![entry])
     });
     add_request(requests, 0, |_| {
         let user = describe_user_scram_credentials_request::UserName::default();

@@ -361,7 +361,10 @@ fn original_requests(served: &BTreeMap<i16, (i16, i16)>) -> OriginalRequests {
         let wanted = served
             .get(&key)
             .is_some_and(|(min, max)| (*min..=*max).contains(&version));
-        if wanted {
+        // A mutated address in a quota is a host name, which the broker would look up in the DNS.
+        let has_address = key == ApiKey::AlterClientQuotas as i16
+            && body.windows(3).any(|bytes| bytes == b"\x03ip");
+        if wanted && !has_address {
             seeds.entry((key, version)).or_default().push(body);
         }
     };

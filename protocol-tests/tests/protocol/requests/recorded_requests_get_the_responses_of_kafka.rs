@@ -43,7 +43,6 @@ const WITH_AUTHORIZER: &str = "quotas-scram-acls/acl";
 /// The APIs that Barnabas does not serve, whose probes are skipped.
 const MISSING_APIS: &[&str] = &[
     "AddRaftVoter",
-    "AlterClientQuotas",
     "AlterShareGroupOffsets",
     "DeleteShareGroupOffsets",
     "DescribeShareGroupOffsets",
@@ -57,7 +56,7 @@ const MISSING_APIS: &[&str] = &[
 ];
 
 /// The number of probes that Barnabas matches. A skipped step also skips those that depend on it.
-const MATCHES: usize = 987;
+const MATCHES: usize = 1003;
 
 /// The scenarios that race with short timeouts or pauses in the recording, which a stall can outlast.
 const TIMED: &[&str] = &[

@@ -5,6 +5,7 @@
 //!   end at the offset up to which the client may read.
 //! - The fetch offsets of a follower acknowledge the records below them, before its request waits.
 //! - Partitions are in the order of the request or of the fetch session; refused ones come last.
+//! - The response to a client that is over its quota has no partitions, and keeps its session.
 //! - v5 log start offset · v7 sessions (KIP-227) · v9 leader epochs (KIP-320) · v11 racks (KIP-392)
 //!   · v12 diverging epochs (KIP-595) · v13 topic ids (KIP-516) · v15 replica state (KIP-903) · v16
 //!   the new leader (KIP-951) · v17 directory ids (KIP-853) · v18 a follower's high watermark
@@ -41,6 +42,7 @@ use crate::api::state::fetch_session::{FetchContext, SessionUse};
 use crate::os::clock;
 use crate::protocol::error::Refusal;
 use crate::protocol::fetch::FetchResponseFrame;
+use crate::security::acl::{Operation, Resource};
 
 impl Refuse for FetchRequest {
     type Response = FetchResponseFrame;
@@ -71,6 +73,13 @@ pub(in crate::api) async fn fetch(
     ctx: RequestContext,
     request: Arc<FetchRequest>,
 ) -> Result<Reply<FetchResponseFrame>, Refusal> {
+    if let Some(throttle) = ctx
+        .throttle
+        .as_ref()
+        .filter(|_| is_from_broker(&ctx, &request))
+    {
+        throttle.exempt();
+    }
     let by_id = carries_topic_ids(ctx.version);
     let requested = partitions::requested_partitions(&ctx, &request);
     let sessions = &ctx.broker.fetch_sessions;
@@ -85,7 +94,11 @@ pub(in crate::api) async fn fetch(
     };
     let client = FetchClient::from_request(&request, ctx.version)?;
     let options = ctx.node.options.current();
-    let limits = FetchLimits::from_request(&request, options.config.fetch_max_bytes);
+    let of_quota = ctx
+        .throttle
+        .as_ref()
+        .map_or(i32::MAX, |it| it.fetch_bytes_max());
+    let limits = FetchLimits::from_request(&request, options.config.fetch_max_bytes.min(of_quota));
     let fetch = PendingFetch {
         partitions: partitions::resolve_partitions(&ctx, client, partitions),
         ctx,
@@ -105,6 +118,17 @@ pub(in crate::api) async fn fetch(
     } else {
         Reply::Pending(waiting)
     })
+}
+
+/// Whether a request names another broker as its sender, and has the permission of a broker.
+fn is_from_broker(ctx: &RequestContext, request: &FetchRequest) -> bool {
+    let Ok(FetchClient::Follower { id, .. }) = FetchClient::from_request(request, ctx.version)
+    else {
+        return false;
+    };
+    id != ctx.node.node_id
+        && ctx.image().brokers.registration(id).is_some()
+        && ctx.may(Operation::ClusterAction, Resource::Cluster)
 }
 
 impl PendingFetch {
@@ -162,6 +186,12 @@ impl PendingFetch {
 
     fn into_response(self, results: Vec<PartitionResult>) -> FetchResponseFrame {
         let (ctx, session_use) = (&self.ctx, &self.session_use);
+        if let Some(throttle) = &ctx.throttle {
+            let bytes = results.iter().map(PartitionResult::record_bytes).sum();
+            if let Some(millis) = throttle.hold_back_records(bytes) {
+                return response::throttled_response(session_use, millis);
+            }
+        }
         let is_follower = self.client.is_follower();
         response::build_response(ctx, self.partitions, results, session_use, is_follower)
     }

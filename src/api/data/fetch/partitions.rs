@@ -27,7 +27,7 @@ pub(super) struct FetchLimits {
 }
 
 impl FetchLimits {
-    /// Returns the limits of a request, reduced to `fetch.max.bytes`.
+    /// Returns the limits of a request, reduced to what the broker and the quota allow.
     pub(super) fn from_request(request: &FetchRequest, fetch_max_bytes: i32) -> Self {
         let max_bytes = request.max_bytes.min(fetch_max_bytes);
         Self {

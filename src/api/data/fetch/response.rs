@@ -57,6 +57,21 @@ pub(super) fn build_response(
     frame
 }
 
+/// The response to a client that is over its quota. Its session remains as if nothing had been read,
+/// and no new one is created.
+pub(super) fn throttled_response(session_use: &SessionUse, millis: i32) -> FetchResponseFrame {
+    let mut frame = FetchResponseFrame::default();
+    frame.response.throttle_time_ms = millis;
+    if let SessionUse::Existing { session, epoch } = session_use {
+        let session = session.lock();
+        frame.response.session_id = session.id();
+        if !session.is_latest_request(*epoch) {
+            frame.response.error_code = ErrorCode::InvalidFetchSessionEpoch.code();
+        }
+    }
+    frame
+}
+
 /// Replaces values that older versions of the response do not support.
 fn adapt_to_version(version: i16, data: &mut PartitionData) {
     if !knows_storage_error(version) && data.error_code == ErrorCode::KafkaStorageError.code() {

@@ -1,0 +1,36 @@
+//! The rates of new connections by IP address (KIP-612).
+
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+
+use super::table::Table;
+use crate::base::rate::{Limit, Rate, Window};
+
+#[derive(Debug, Default)]
+pub(crate) struct AddressRates(Table<Rate>);
+
+impl AddressRates {
+    /// Counts a new connection. One that exceeds the limit does not count, and the error is the
+    /// time after which it is to be closed.
+    pub(crate) fn admit(
+        &self,
+        now: Instant,
+        address: IpAddr,
+        per_second: f64,
+        window: Window,
+    ) -> Result<(), Duration> {
+        let limit = Limit {
+            per_second,
+            window,
+            debt_max: window.whole,
+        };
+        self.0.with(self.0.key(address), now, |rate| {
+            let delay = rate.record(now, 1.0, limit);
+            if delay.is_zero() {
+                return Ok(());
+            }
+            rate.record(now, -1.0, limit);
+            Err(delay.min(window.sample))
+        })
+    }
+}
