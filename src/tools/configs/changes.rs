@@ -30,6 +30,11 @@ impl Changes {
         Ok(())
     }
 
+    /// The names of all values that are set or removed.
+    pub(super) fn keys(&self) -> impl Iterator<Item = &str> {
+        self.set.keys().chain(&self.removed).map(String::as_str)
+    }
+
     pub(super) fn parse(options: &Options) -> Result<Self, Failure> {
         let file = options.value("add-config-file");
         let set = ClientProperties::read(file)?.into_map();

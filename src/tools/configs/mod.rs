@@ -5,9 +5,11 @@
 //! - `changes`: the values to set and to remove.
 //! - `resources`: everything with DescribeConfigs and IncrementalAlterConfigs.
 //! - `quotas`: users, clients and IP addresses.
+//! - `credentials`: the SCRAM credentials of users.
 //! - `failure`: why the tool ends without success.
 
 mod changes;
+mod credentials;
 mod entities;
 mod failure;
 mod quotas;
@@ -56,7 +58,8 @@ pub(crate) const TOOL: Tool = Tool {
             OptionSpec::with_value(
                 "add-config",
                 "String",
-                "Options to set: k1=v1,k2=[v1,v2],k3=v3. Brackets enclose values with commas.",
+                "Options to set: k1=v1,k2=[v1,v2],k3=v3. Brackets enclose values with commas, \
+                 as in SCRAM-SHA-256=[iterations=8192,password=secret].",
             ),
             OptionSpec::with_value(
                 "add-config-file",
@@ -99,6 +102,9 @@ async fn run(options: Options) -> ExitCode {
         }
         Err(Failure::Other(error)) => {
             let words = options.in_order().map(|(name, value)| match value {
+                Some(list) if name == "add-config" => {
+                    format!("--{name} {}", credentials::without_passwords(list))
+                }
                 Some(value) => format!("--{name} {value}"),
                 None => format!("--{name}"),
             });

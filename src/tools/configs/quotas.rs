@@ -1,35 +1,24 @@
-//! Quotas of users, clients and IP addresses, and the SCRAM credentials of users.
+//! Quotas of users, clients and IP addresses.
 
 use kafka_protocol::messages::alter_client_quotas_request::{
     EntityData as AlteredEntity, EntryData as Alteration, OpData,
 };
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
 use kafka_protocol::messages::describe_client_quotas_response::EntryData;
-use kafka_protocol::messages::describe_user_scram_credentials_request::UserName;
-use kafka_protocol::messages::{
-    AlterClientQuotasRequest, DescribeClientQuotasRequest, DescribeUserScramCredentialsRequest,
-};
+use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
 
 use super::changes::Changes;
+use super::credentials::{self, is_credential};
 use super::entities::{Entities, EntityType};
 use super::failure::{Failure, request_error};
 use crate::client::{Cluster, Target};
+use crate::config::key;
+use crate::config::quota::{CLIENT_QUOTA_KEYS, IP_QUOTA_KEYS};
 use crate::config::value::print_double;
-use crate::protocol::error::ErrorCode;
+use crate::security::quota::limits::{CLIENT_ID, IP, USER};
 use crate::tools::exception::Exception;
 use crate::tools::names::string;
 use crate::tools::output::print_line;
-
-const CLIENT_QUOTAS: [&str; 4] = [
-    "producer_byte_rate",
-    "consumer_byte_rate",
-    "request_percentage",
-    "controller_mutation_rate",
-];
-const IP_QUOTAS: [&str; 1] = ["connection_creation_rate"];
-
-/// The mechanisms of SCRAM, by their codes in the protocol.
-const SCRAM_MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")];
 
 /// How a filter selects entities of a type.
 const MATCH_NAME: i8 = 0;
@@ -39,9 +28,9 @@ const MATCH_ANY: i8 = 2;
 /// The name of a type in requests about quotas, or an empty one if the type has none.
 fn protocol_name(kind: EntityType) -> &'static str {
     match kind {
-        EntityType::Users => "user",
-        EntityType::Clients => "client-id",
-        EntityType::Ips => "ip",
+        EntityType::Users => USER,
+        EntityType::Clients => CLIENT_ID,
+        EntityType::Ips => IP,
         EntityType::Topics
         | EntityType::Brokers
         | EntityType::BrokerLoggers
@@ -53,9 +42,9 @@ fn protocol_name(kind: EntityType) -> &'static str {
 /// Prints the quotas of the entities, and the SCRAM credentials if only users are described.
 pub(super) async fn describe(cluster: &mut Cluster, entities: &Entities) -> Result<(), Failure> {
     for entry in quotas(cluster, entities).await? {
-        let names = ["user", "client-id", "ip"].iter().filter_map(|kind| {
+        let names = [USER, CLIENT_ID, IP].iter().filter_map(|kind| {
             let entity = entry.entity.iter().find(|one| *one.entity_type == **kind)?;
-            let kind = if *kind == "user" {
+            let kind = if *kind == USER {
                 "user-principal"
             } else {
                 kind
@@ -75,7 +64,7 @@ pub(super) async fn describe(cluster: &mut Cluster, entities: &Entities) -> Resu
     }
     let is_default = |name: &String| name.is_empty();
     if entities.types == [EntityType::Users] && !entities.names.iter().any(is_default) {
-        describe_credentials(cluster, &entities.names).await?;
+        credentials::describe(cluster, &entities.names).await?;
     }
     Ok(())
 }
@@ -108,47 +97,16 @@ async fn quotas(cluster: &mut Cluster, entities: &Entities) -> Result<Vec<EntryD
     Ok(response.entries.unwrap_or_default())
 }
 
-async fn describe_credentials(cluster: &mut Cluster, users: &[String]) -> Result<(), Failure> {
-    let users = users
-        .iter()
-        .map(|user| UserName::default().with_name(string(user)));
-    let users: Vec<UserName> = users.collect();
-    let request =
-        DescribeUserScramCredentialsRequest::default().with_users(Some(users).filter(|users| {
-            // No list stands for all users.
-            !users.is_empty()
-        }));
-    let response = cluster.call(Target::Any, &request).await?;
-    let outcome = Exception::check(response.error_code, response.error_message.as_deref());
-    outcome.map_err(request_error)?;
-    for result in response.results {
-        if result.error_code == ErrorCode::ResourceNotFound.code() {
-            continue;
-        }
-        let outcome = Exception::check(result.error_code, result.error_message.as_deref());
-        outcome.map_err(request_error)?;
-        let credentials = result.credential_infos.iter().map(|info| {
-            let known = SCRAM_MECHANISMS.iter();
-            let mut known = known.filter(|(code, _)| *code == info.mechanism);
-            let name = known.next().map_or("UNKNOWN", |(_, name)| name);
-            format!("{name}=iterations={}", info.iterations)
-        });
-        print_line(format_args!(
-            "SCRAM credential configs for user-principal '{}' are {}",
-            result.user,
-            credentials.collect::<Vec<_>>().join(", ")
-        ));
-    }
-    Ok(())
-}
-
-/// Sets and removes quotas.
+/// Sets and removes quotas, or the credentials of a user.
 pub(super) async fn alter(
     cluster: &mut Cluster,
     entities: &Entities,
     changes: &Changes,
 ) -> Result<(), Failure> {
     check_keys(entities, changes)?;
+    if changes.keys().any(is_credential) {
+        return credentials::alter(cluster, entities.require_names()?, changes).await;
+    }
     let existing = quotas(cluster, entities).await?;
     let existing = existing.first().map(|entry| &entry.values[..]);
     let has_quota = |key: &String| {
@@ -195,54 +153,55 @@ pub(super) async fn alter(
     Ok(())
 }
 
-/// Returns an error if a change is no quota of these entities.
+/// Returns an error unless all changes are quotas of these entities, or all are credentials of a user.
 fn check_keys(entities: &Entities, changes: &Changes) -> Result<(), Failure> {
-    let kind = entities.main_type();
-    let known = match kind == EntityType::Ips {
-        true => &IP_QUOTAS[..],
-        false => &CLIENT_QUOTAS,
+    let is_user = entities.types == [EntityType::Users];
+    let is_ip = entities.main_type() == EntityType::Ips;
+    let known = if is_ip {
+        IP_QUOTA_KEYS
+    } else {
+        CLIENT_QUOTA_KEYS
     };
-    let unknown = |keys: &mut dyn Iterator<Item = &String>| -> Vec<String> {
-        let unknown = keys.filter(|key| !known.contains(&key.as_str()));
-        unknown.cloned().collect()
+    let is_unknown =
+        |name: &&str| key::find(known, name).is_none() && !(is_user && is_credential(name));
+    let set = changes.set.keys().map(String::as_str);
+    let set: Vec<&str> = set.filter(is_unknown).collect();
+    let removed = changes.removed.iter().map(String::as_str);
+    let removed: Vec<&str> = removed.filter(is_unknown).collect();
+    let (what, kind) = match is_user {
+        true => ("quota and SCRAM credential", "users"),
+        false => ("quota", "clients"),
     };
-    let unknown_set = unknown(&mut changes.set.keys());
-    let unknown_removed = unknown(&mut changes.removed.iter());
-    if kind == EntityType::Ips {
-        let unknown = [unknown_set, unknown_removed].concat();
-        return match unknown.is_empty() {
-            true => Ok(()),
-            false => Err(Failure::invalid(format!(
+    // Kafka's tool prints the names with the classes of their collections.
+    let unexpected = |action: &str, collection: &str, names: &[&str]| {
+        format!(
+            "Only {what} configs can be {action} for '{kind}' using --bootstrap-server. Unexpected \
+             config names: {collection}({})",
+            names.join(", ")
+        )
+    };
+    let has_credentials = changes.keys().any(is_credential);
+    Err(Failure::invalid(
+        if is_ip && set.len() + removed.len() > 0 {
+            format!(
                 "Only connection quota configs can be added for 'ips' using --bootstrap-server. \
-                 Unexpected config names: {}",
-                unknown.join(",")
-            ))),
-        };
-    }
-    let only_users = entities.types == [EntityType::Users];
-    let is_credential = |key: &String| SCRAM_MECHANISMS.iter().any(|(_, name)| name == key);
-    let mut changed = unknown_set.iter().chain(&unknown_removed);
-    if only_users && changed.any(is_credential) {
-        return Err(Failure::invalid(
-            "SCRAM credentials cannot be changed with this tool; Apache Kafka's own tool can",
-        ));
-    }
-    let what = match only_users {
-        true => "quota and SCRAM credential configs can be",
-        false => "quota configs can be",
-    };
-    let kind = match only_users {
-        true => "users",
-        false => "clients",
-    };
-    for (action, unknown) in [("added", unknown_set), ("deleted", unknown_removed)] {
-        if !unknown.is_empty() {
-            return Err(Failure::invalid(format!(
-                "Only {what} {action} for '{kind}' using --bootstrap-server. Unexpected config names: \
-                 {}",
-                unknown.join(", ")
-            )));
-        }
-    }
-    Ok(())
+             Unexpected config names: {}",
+                [set, removed].concat().join(",")
+            )
+        } else if !set.is_empty() {
+            unexpected("added", "Set", &set)
+        } else if !removed.is_empty() {
+            unexpected("deleted", "ArrayBuffer", &removed)
+        } else if has_credentials && entities.names.iter().any(String::is_empty) {
+            "The use of --entity-default or --user-defaults is not allowed with User SCRAM Credentials \
+         using --bootstrap-server."
+            .to_owned()
+        } else if has_credentials && !changes.keys().all(is_credential) {
+            "Cannot alter both quota and SCRAM credential configs simultaneously for 'users' using \
+         --bootstrap-server."
+                .to_owned()
+        } else {
+            return Ok(());
+        },
+    ))
 }

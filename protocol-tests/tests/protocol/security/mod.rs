@@ -5,6 +5,7 @@ mod clients_use_tls;
 mod key_stores_are_used_and_renewed;
 mod logins_are_required;
 mod nodes_log_in_at_each_other;
+mod quota_tools_match_kafka;
 mod scram_users_and_tokens_match_kafka;
 mod security_requests_fail_without_security;
 mod tls_connections_are_robust;
