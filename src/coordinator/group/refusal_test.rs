@@ -5,10 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::consumer::subscription::resolve_regexes;
 use super::consumer::testkit::{group_with_topic, heartbeat_request, join_request};
-use super::machine::{Effect, GroupMachine};
-use super::requests::{CommitOffsets, DeleteTopicOffsets, StoreResolvedRegexes};
+use super::machine::GroupMachine;
+use super::requests::{CommitOffsets, DeleteTopicOffsets};
 use super::scenario::{GroupScenario, TOPIC, arc, new_group, secs, stable_group};
 use crate::machine::request::Request;
 use crate::protocol::error::ErrorCode;
@@ -31,19 +30,8 @@ impl GroupScenario {
 
     /// Resolves the requested regular expressions, whose topics are refused.
     fn resolves_regexes_refused(&mut self) {
-        for effect in self.scenario.take_effects() {
-            let Effect::ResolveRegexes {
-                group,
-                patterns,
-                view,
-            } = effect;
-            let resolved = resolve_regexes(&patterns, &view.image);
-            let version = view.version;
-            self.is_refused(StoreResolvedRegexes {
-                group,
-                version,
-                resolved,
-            });
+        for request in self.take_resolved_regexes() {
+            self.is_refused(request);
         }
     }
 

@@ -3,14 +3,12 @@
 
 use std::process::Command;
 use std::thread;
-use std::time::Duration;
 
-use protocol_tests::broker::free_port;
-use protocol_tests::containers::{Container, image_under_test};
-use protocol_tests::process::{Output, run};
+use protocol_tests::containers::image_under_test;
+use protocol_tests::process::run;
 use protocol_tests::tools::{run_stock_tool, tools_dir};
 
-const LIMIT: Duration = Duration::from_secs(60);
+use super::node::{LIMIT, Node};
 
 /// The single node that Apache Kafka documents, with a listener for the host and one for other
 /// containers. `{port}` stands for the port on the host.
@@ -76,10 +74,10 @@ fn usual_environments_serve_the_host_and_other_containers() {
         (CONFLUENT, "/etc/confluent/docker/run"),
         (OTHER_MODULES, "/etc/kafka/docker/run"),
     ] {
-        let node = Node::start(environment, &[], &[image, program]);
+        let node = start_node(environment, &[], &[image, program]);
         node.kcat(&["-P", "-t", "greetings"], b"hello\n");
         let read = node.kcat(&["-C", "-t", "greetings", "-o", "beginning", "-e"], b"");
-        assert_eq!(read.text(), "hello\n");
+        assert_eq!(read, "hello\n");
         // Inside the network, the name of the container is advertised.
         let inside = node.container.exec(&[
             "kafka-topics",
@@ -96,7 +94,7 @@ fn a_container_with_64_mb_serves_java_librdkafka_and_franz_go() {
     let Some(image) = image_under_test() else {
         return;
     };
-    let node = Node::start(APACHE, &["--memory=64m", "--memory-swap=64m"], &[image]);
+    let node = start_node(APACHE, &["--memory=64m", "--memory-swap=64m"], &[image]);
     let server = format!("bootstrap.servers={}", node.address);
     thread::scope(|scope| {
         // 130 MB, which is more than the page cache may keep.
@@ -125,11 +123,10 @@ fn a_container_with_64_mb_serves_java_librdkafka_and_franz_go() {
         for (topic, records, size) in [("java", 30_000, "1000"), ("librdkafka", 100_000, "999")] {
             let node = &node;
             scope.spawn(move || {
-                let read = node.kcat(
+                let sizes = node.kcat(
                     &["-C", "-t", topic, "-o", "beginning", "-e", "-f", "%S\n"],
                     b"",
                 );
-                let sizes = read.text();
                 assert_eq!(sizes.lines().count(), records, "{topic}");
                 assert!(sizes.lines().all(|line| line == size), "{topic}");
             });
@@ -142,36 +139,11 @@ fn a_container_with_64_mb_serves_java_librdkafka_and_franz_go() {
     );
 }
 
-/// A container named `broker` in its network, with a port on the host.
-struct Node {
-    container: Container,
-    address: String,
-}
-
-impl Node {
-    fn start(environment: &[&str], options: &[&str], program: &[&str]) -> Self {
-        let port = free_port().to_string();
-        let published = format!("127.0.0.1:{port}:9092");
-        let mut arguments = vec!["--hostname=broker", "--publish", &published];
-        arguments.extend(options);
-        let variables: Vec<String> = environment
-            .iter()
-            .map(|variable| format!("--env={}", variable.replace("{port}", &port)))
-            .collect();
-        arguments.extend(variables.iter().map(String::as_str));
-        arguments.extend(program);
-        let container = Container::start(&arguments);
-        container.wait_until_started();
-        Self {
-            container,
-            address: format!("localhost:{port}"),
-        }
-    }
-
-    #[track_caller]
-    fn kcat(&self, arguments: &[&str], input: &[u8]) -> Output {
-        let mut command = Command::new("kcat");
-        command.args(["-q", "-b", &self.address]).args(arguments);
-        run("kcat", &mut command, input, LIMIT).expect_success()
-    }
+/// Starts a container named `broker` in its network, with a port on the host.
+fn start_node(environment: &[&str], options: &[&str], program: &[&str]) -> Node {
+    let mut arguments = vec!["--hostname=broker", "--publish=127.0.0.1:{port}:9092"];
+    arguments.extend(options);
+    arguments.extend(environment.iter().flat_map(|variable| ["--env", variable]));
+    arguments.extend(program);
+    Node::run(&arguments)
 }

@@ -4,46 +4,18 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
-use std::time::Duration;
 
-use protocol_tests::broker::free_port;
-use protocol_tests::containers::{Container, docker, image_under_test};
-use protocol_tests::process::{Output, RunningProgram, run};
+use protocol_tests::containers::{docker, image_under_test};
+use protocol_tests::process::{Output, RunningProgram};
 
-const LIMIT: Duration = Duration::from_secs(60);
-
-/// A container whose port 9092 is published as a port of this machine.
-struct Node {
-    container: Container,
-    address: String,
-}
+use super::node::{LIMIT, Node};
 
 impl Node {
-    /// Starts a container. `{port}` in an option stands for the port of this machine.
+    /// Starts a container whose port 9092 is published. `{port}` in an option stands for the port of
+    /// this machine.
     #[track_caller]
     fn start(image: &str, options: &[&str]) -> Self {
-        let port = free_port().to_string();
-        let published = format!("--publish={port}:9092");
-        let options = options.iter().map(|option| option.replace("{port}", &port));
-        let options: Vec<String> = options.collect();
-        let mut arguments = vec![published.as_str()];
-        arguments.extend(options.iter().map(String::as_str));
-        arguments.push(image);
-        let container = Container::start(&arguments);
-        container.wait_until_started();
-        Self {
-            container,
-            address: format!("localhost:{port}"),
-        }
-    }
-
-    #[track_caller]
-    fn kcat(&self, arguments: &[&str], input: &[u8]) -> String {
-        let mut command = Command::new("kcat");
-        command.args(["-q", "-b", &self.address]).args(arguments);
-        run("kcat", &mut command, input, LIMIT)
-            .expect_success()
-            .text()
+        Self::run(&[&["--publish={port}:9092"], options, &[image]].concat())
     }
 
     #[track_caller]

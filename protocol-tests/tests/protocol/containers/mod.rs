@@ -3,4 +3,5 @@
 mod compose_examples_of_kafka_work;
 mod containers_accept_usual_settings;
 mod image_finds_its_settings_and_data;
+mod node;
 mod testcontainers_modules_start_the_image;

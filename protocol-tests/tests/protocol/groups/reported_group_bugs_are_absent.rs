@@ -69,6 +69,21 @@ fn try_commit(client: &mut Connection, version: i16, request: &OffsetCommitReque
 /// The index, committed offset, leader epoch, metadata and error code of a partition.
 type CommittedOffset = (i32, i64, i32, Option<String>, i16);
 
+/// Reads the offsets and the error code of a group. From version 8 on, the same fields belong to
+/// other types.
+macro_rules! committed_offsets {
+    ($group:ident) => {{
+        let topics = $group.topics.into_iter();
+        let offsets = topics.flat_map(|topic| topic.partitions).map(|it| {
+            let (index, offset) = (it.partition_index, it.committed_offset);
+            let metadata = it.metadata.map(|text| text.to_string());
+            let epoch = it.committed_leader_epoch;
+            (index, offset, epoch, metadata, it.error_code)
+        });
+        (offsets.collect(), $group.error_code)
+    }};
+}
+
 /// Returns the committed offsets and the error code of a group. Without partitions, it requests all
 /// topics.
 fn fetch_offsets(
@@ -89,20 +104,7 @@ fn fetch_offsets(
             .with_topics(topics);
         let request = OffsetFetchRequest::default().with_groups(vec![one]);
         let response = client.call(version, &request).groups.remove(0);
-        let topics = response.topics.into_iter();
-        let partitions = topics.flat_map(|topic| topic.partitions);
-        let offsets = partitions.map(|it| {
-            let (index, offset) = (it.partition_index, it.committed_offset);
-            let metadata = it.metadata.map(|text| text.to_string());
-            (
-                index,
-                offset,
-                it.committed_leader_epoch,
-                metadata,
-                it.error_code,
-            )
-        });
-        return (offsets.collect(), response.error_code);
+        return committed_offsets!(response);
     }
     let topics = partitions.map(|partitions| {
         let topic = offset_fetch_request::OffsetFetchRequestTopic::default()
@@ -114,20 +116,7 @@ fn fetch_offsets(
         .with_group_id(group_id(group))
         .with_topics(topics);
     let response = client.call(version, &request);
-    let topics = response.topics.into_iter();
-    let partitions = topics.flat_map(|topic| topic.partitions);
-    let offsets = partitions.map(|it| {
-        let (index, offset) = (it.partition_index, it.committed_offset);
-        let metadata = it.metadata.map(|text| text.to_string());
-        (
-            index,
-            offset,
-            it.committed_leader_epoch,
-            metadata,
-            it.error_code,
-        )
-    });
-    (offsets.collect(), response.error_code)
+    committed_offsets!(response)
 }
 
 #[test]

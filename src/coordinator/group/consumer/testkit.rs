@@ -185,23 +185,31 @@ impl GroupScenario {
         }
     }
 
-    /// Resolves the requested regular expressions. Returns whether there were any.
-    pub(in crate::coordinator::group) fn resolves_regexes(&mut self) -> bool {
-        let effects = self.scenario.take_effects();
-        let any = !effects.is_empty();
-        for effect in effects {
+    /// Resolves the requested regular expressions, and returns the requests that store the results.
+    pub(in crate::coordinator::group) fn take_resolved_regexes(
+        &mut self,
+    ) -> Vec<StoreResolvedRegexes> {
+        let requests = self.scenario.take_effects().into_iter().map(|effect| {
             let Effect::ResolveRegexes {
                 group,
                 patterns,
                 view,
             } = effect;
-            let resolved = resolve_regexes(&patterns, &view.image);
-            let version = view.version;
-            self.requests(StoreResolvedRegexes {
+            StoreResolvedRegexes {
                 group,
-                version,
-                resolved,
-            });
+                version: view.version,
+                resolved: resolve_regexes(&patterns, &view.image),
+            }
+        });
+        requests.collect()
+    }
+
+    /// Resolves and stores the requested regular expressions. Returns whether there were any.
+    pub(in crate::coordinator::group) fn resolves_regexes(&mut self) -> bool {
+        let requests = self.take_resolved_regexes();
+        let any = !requests.is_empty();
+        for request in requests {
+            self.requests(request);
         }
         any
     }
