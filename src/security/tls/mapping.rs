@@ -2,9 +2,11 @@
 //! `ssl.principal.mapping.rules` (`SslPrincipalMapper` in Apache Kafka).
 //!
 //! Patterns are matched in linear time, because clients choose the names in their certificates. The
-//! engine therefore has no look-around, back references and possessive repetitions.
+//! engine therefore has no look-around and no back references.
 
 use regex_lite::{Captures, Regex};
+
+use super::pattern;
 
 /// The rules of one listener. The first one that matches applies.
 #[derive(Debug)]
@@ -41,10 +43,7 @@ enum Case {
 pub(crate) enum InvalidRule {
     #[error("Invalid rule: `{rule}`, unmatched substring: `{rest}`")]
     Syntax { rule: String, rest: String },
-    #[error(
-        "the pattern `{pattern}` is invalid or uses look-around, back references or possessive \
-             repetitions, which are not supported: {why}"
-    )]
+    #[error("the pattern `{pattern}` is invalid or not supported: {why}")]
     Pattern { pattern: String, why: String },
 }
 
@@ -85,10 +84,19 @@ impl MappingRules {
             .find_map(apply)
             .flatten()
             .ok_or_else(|| NoMatchingRule {
-                name: name.to_owned(),
+                name: without_control_characters(name),
                 rules: self.text.clone(),
             })
     }
+}
+
+/// A name for the log. Its backslashes stay, since operators copy it into rules.
+fn without_control_characters(name: &str) -> String {
+    let escape = |c: char| match c.is_control() {
+        true => c.escape_default().to_string(),
+        false => c.to_string(),
+    };
+    name.chars().map(escape).collect()
 }
 
 /// Splits the first rule off a list. Empty rules are skipped.
@@ -117,15 +125,15 @@ fn split_rule(text: &str) -> Result<(Option<Rule>, &str), InvalidRule> {
         let rule = text.get(..end).unwrap_or(text).trim_end_matches([',', ' ']);
         return Err(syntax_error(rule, unexpected));
     }
-    let compile = |regex: &str| {
-        Regex::new(regex).map_err(|why| InvalidRule::Pattern {
-            pattern: pattern.to_owned(),
-            why: why.to_string(),
-        })
+    let invalid = |why: &dyn std::error::Error| InvalidRule::Pattern {
+        pattern: pattern.to_owned(),
+        why: why.to_string(),
     };
+    let translated = pattern::translate(pattern).map_err(|why| invalid(&why))?;
+    let compile = |regex: &str| Regex::new(regex).map_err(|why| invalid(&why));
     let replacement = Replacement {
-        pattern: compile(pattern)?,
-        whole: compile(&format!(r"\A(?:{pattern})\z"))?,
+        pattern: compile(&translated)?,
+        whole: compile(&format!(r"\A(?:{translated})\z"))?,
         template: template.to_owned(),
         case,
     };
@@ -181,7 +189,7 @@ impl Replacement {
         while let Some(found) = self.pattern.captures_at(name, from) {
             let all = found.get(0)?;
             replaced.push_str(name.get(copied..all.start())?);
-            expand(&self.template, &found, &mut replaced)?;
+            expand(&self.template, &self.pattern, &found, &mut replaced)?;
             copied = all.end();
             from = match all.is_empty() {
                 true => {
@@ -209,12 +217,18 @@ impl Replacement {
 
 /// Appends the template with its references to groups replaced. A backslash escapes one character.
 /// A reference to a group that the pattern does not have stays as it is, unless it has no groups.
-fn expand(template: &str, found: &Captures<'_>, text: &mut String) -> Option<()> {
+fn expand(template: &str, pattern: &Regex, found: &Captures<'_>, text: &mut String) -> Option<()> {
     let groups = found.len() - 1;
     let mut rest = template.chars();
     while let Some(c) = rest.next() {
         match c {
             '\\' => text.push(rest.next()?),
+            '$' if rest.as_str().starts_with('{') => {
+                let (name, after) = rest.as_str().get(1..)?.split_once('}')?;
+                let number = pattern.capture_names().position(|it| it == Some(name))?;
+                text.push_str(found.get(number).map_or("", |group| group.as_str()));
+                rest = after.chars();
+            }
             '$' => {
                 let digits = rest.as_str();
                 let length = digits.bytes().take_while(u8::is_ascii_digit).count();
@@ -274,7 +288,25 @@ mod tests {
             refused.to_string(),
             "No rules apply to CN=a, rules [RULE:^CN=x$/y/]"
         );
-        assert!(map("", "CN=a").is_err());
+        assert_eq!(
+            map("", "CN=a\\,\n\x1b").unwrap_err().to_string(),
+            r"No rules apply to CN=a\,\n\u{1b}, rules []"
+        );
+    }
+
+    #[test]
+    fn patterns_that_the_engine_lacks_are_refused_with_the_reason() {
+        for (pattern, why) in [
+            (r"CN=(\p{L}+)", r"the class \p{L} is unknown or needs"),
+            (r"CN=(\pL+)", r"the class \p{L} is unknown or needs"),
+            ("CN=([a-z&&[^b]]+)", "an intersection"),
+            ("CN=([a[^b]]+)", "a negated class within a class"),
+            (r"CN=(.)\1", "backreferences are not supported"),
+            ("(?!CN=a).*", "look-around is not supported"),
+        ] {
+            let refused = MappingRules::parse(&format!("RULE:{pattern}/x/")).unwrap_err();
+            assert!(refused.to_string().contains(why), "{refused}");
+        }
     }
 
     #[test]
@@ -295,8 +327,6 @@ mod tests {
         ] {
             assert_eq!(MappingRules::parse(rules).unwrap_err().to_string(), why);
         }
-        let refused = MappingRules::parse("RULE:^(?!CN=a).*$/x/").unwrap_err();
-        assert!(matches!(refused, InvalidRule::Pattern { .. }), "{refused}");
     }
 
     /// Each line has rules, a distinguished name, and the result of Kafka 4.1.2: a name, no name, or

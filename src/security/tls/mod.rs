@@ -14,6 +14,7 @@
 //! - [`certificate`]: the fields of certificates
 //! - [`name`]: the text of the names in them
 //! - [`mapping`]: the rules that turn such a name into a principal
+//! - [`pattern`]: Java's syntax of the patterns in these rules
 //! - [`identity`]: which certificates may replace others while the node runs
 //! - [`verify`]: decides whether the certificate of a client or server is trusted
 //! - [`usage`]: what the extensions of a certificate allow its owner to do
@@ -29,6 +30,7 @@ pub(crate) mod listener;
 pub(crate) mod mapping;
 mod name;
 pub(crate) mod outgoing;
+mod pattern;
 mod pbe;
 mod pem;
 mod pkcs12;
