@@ -3,6 +3,7 @@
 use std::io;
 
 use crate::protocol::error::ErrorCode;
+use crate::security::tls::failure::describe_outgoing;
 
 /// A request got no response that can be read. Error codes in responses are not included.
 #[derive(Debug, thiserror::Error)]
@@ -13,7 +14,7 @@ pub(crate) enum ClientError {
     UnknownHost { host: String, source: io::Error },
     #[error("connection to {address} could not be established: {source}")]
     NotConnected { address: String, source: io::Error },
-    #[error("the TLS connection to {address} failed: {source}")]
+    #[error("the TLS connection to {address} failed: {}", describe_outgoing(.source))]
     TlsFailed { address: String, source: io::Error },
     #[error("the login at {address} failed: {message}")]
     LoginFailed {

@@ -282,10 +282,13 @@ mod tests {
     #[test]
     fn options_of_a_listener_take_precedence() {
         let given = [
-            ("listeners", "SSL://:9092,INTERNAL://:9093,LOGIN://:9094"),
+            (
+                "listeners",
+                "SSL://:9092,INTERNAL://:9093,LOGIN://:9094,BOTH://:9095",
+            ),
             (
                 "listener.security.protocol.map",
-                "SSL:SSL,INTERNAL:SSL,LOGIN:SASL_SSL",
+                "SSL:SSL,INTERNAL:SSL,LOGIN:SASL_SSL,BOTH:SASL_SSL",
             ),
             ("security.inter.broker.protocol", "SSL"),
             ("ssl.client.auth", "required"),
@@ -296,6 +299,7 @@ mod tests {
                 "internal.p12",
             ),
             ("listener.name.internal.ssl.client.auth", "requested"),
+            ("listener.name.both.ssl.client.auth", "required"),
         ];
         let pair = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
         let (config, _) = BrokerConfig::from_properties(&given.map(pair)).unwrap();
@@ -303,6 +307,7 @@ mod tests {
             ("SSL", ClientAuth::Required, "all.jks"),
             ("INTERNAL", ClientAuth::Requested, "internal.p12"),
             ("LOGIN", ClientAuth::None, "all.jks"),
+            ("BOTH", ClientAuth::Required, "all.jks"),
         ] {
             let options = TlsOptions::of_listener(&config, listener).unwrap();
             let store = options.key_store.unwrap();

@@ -1,23 +1,18 @@
-//! The TLS handshake of a new connection, and the causes of its failure in words.
+//! The TLS handshake of a new connection.
 //!
 //! A slow client occupies one connection and little memory until the time limit. Handshakes run in the
 //! tasks of their connections, so they delay no other client.
-#![expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "errors of rustls without a text of their own"
-)]
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::{
-    AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible, ServerConfig,
-};
+use rustls::{Error, InvalidMessage, ServerConfig};
 
 use super::tls::TlsConnection;
 use crate::os::clock;
 use crate::os::net::TcpStream;
+use crate::security::tls::failure::{self, Peer};
 
 /// The time that a client has for the handshake. Kafka limits it by `connections.max.idle.ms` only,
 /// so that a client can keep a connection for long by sending a byte now and then. Clients themselves
@@ -93,54 +88,5 @@ fn failure(error: io::Error) -> HandshakeError {
 
 /// The cause of a TLS error, with what to change where that is known.
 pub(super) fn describe(error: &Error) -> String {
-    let known = match error {
-        Error::NoCertificatesPresented => {
-            "the client sent no certificate, which ssl.client.auth=required demands"
-        }
-        Error::InvalidCertificate(invalid) => return describe_certificate(invalid),
-        Error::AlertReceived(alert) => return describe_alert(*alert),
-        Error::PeerIncompatible(
-            PeerIncompatible::Tls12NotOffered
-            | PeerIncompatible::Tls12NotOfferedOrEnabled
-            | PeerIncompatible::SupportedVersionsExtensionRequired
-            // Clients send this extension since TLS 1.2.
-            | PeerIncompatible::SignatureAlgorithmsExtensionRequired,
-        ) => "the client offers no TLS version of ssl.enabled.protocols",
-        Error::PeerIncompatible(
-            PeerIncompatible::NoCipherSuitesInCommon | PeerIncompatible::NoKxGroupsInCommon,
-        ) => "the client and this listener have no TLS cipher suite in common",
-        _ => return format!("the TLS connection failed: {error}"),
-    };
-    known.to_owned()
-}
-
-fn describe_certificate(error: &CertificateError) -> String {
-    let cause = match error {
-        CertificateError::UnknownIssuer => "is not signed by an authority in the truststore",
-        CertificateError::Expired | CertificateError::ExpiredContext { .. } => "has expired",
-        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-            "is not valid yet"
-        }
-        CertificateError::Revoked => "is revoked",
-        CertificateError::Other(cause) => {
-            return format!("the certificate of the client is not accepted: {cause}");
-        }
-        _ => return format!("the certificate of the client is not accepted: {error}"),
-    };
-    format!("the certificate of the client {cause}")
-}
-
-fn describe_alert(alert: AlertDescription) -> String {
-    let cause = match alert {
-        AlertDescription::UnknownCA => "does not trust the authority that signed it",
-        AlertDescription::CertificateExpired => "considers it expired",
-        AlertDescription::BadCertificate
-        | AlertDescription::UnsupportedCertificate
-        | AlertDescription::CertificateRevoked
-        | AlertDescription::CertificateUnknown => {
-            "does not trust it, or it is not valid for the name or address of this listener"
-        }
-        _ => return format!("the client ended the TLS connection with the alert {alert:?}"),
-    };
-    format!("the client refused the certificate of this listener: it {cause}")
+    failure::describe(error, Peer::Client)
 }

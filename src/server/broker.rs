@@ -63,8 +63,12 @@ impl Broker {
         .await?;
         let replicas = Arc::new(ReplicaManager::new(node.id, node.options.clone(), dirs));
         let groups = new_group_coordinator(node, &replicas);
-        let brokers =
-            settings::connector(&node.options, &node.sasl, &config.endpoints.inter_broker);
+        let brokers = settings::connector(
+            &node.options,
+            &node.tls,
+            &node.sasl,
+            &config.endpoints.inter_broker,
+        );
         let images = node.quorum.image();
         let transactions = Arc::new(TxnCoordinator::new(
             config,

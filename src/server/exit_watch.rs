@@ -38,6 +38,7 @@ use crate::os::{clock, net};
 use crate::protocol::process_check::{ProcessCheck, Route};
 use crate::protocol::tags;
 use crate::quorum::PublishedImage;
+use crate::security::tls::TlsListeners;
 
 /// The time limit for opening a connection, and for each request on it.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -59,6 +60,7 @@ pub(super) fn start(node: &NodeParts, active: ActiveController) {
         client_id: format!("controller-{}", node.id),
         options: node.options.clone(),
         sasl: node.sasl.clone(),
+        tls: node.tls.clone(),
         images: node.quorum.image(),
         active,
     });
@@ -71,6 +73,7 @@ struct Watcher {
     client_id: String,
     options: Arc<Options>,
     sasl: NodeSasl,
+    tls: TlsListeners,
     images: watch::Receiver<PublishedImage>,
     active: ActiveController,
 }
@@ -239,7 +242,8 @@ impl Watcher {
             });
         let (endpoint, login) =
             usable.min_by_key(|(it, _)| (it.name != *inter_broker, uses_tls(it)))?;
-        let connector = settings::connector_with(&self.options, &endpoint.name, uses_tls(endpoint));
+        let connector =
+            settings::connector_with(&self.options, &self.tls, &endpoint.name, uses_tls(endpoint));
         Some((endpoint, connector.with_login(login)))
     }
 }

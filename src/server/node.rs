@@ -52,7 +52,10 @@ impl Node {
         unsupported::check_options(&config)?;
         let id = NodeId(config.node_id);
         let plan = preflight::check(&config)?;
-        let tls = TlsListeners::load(&config);
+        let tls = TlsListeners::load(&config).and_then(|tls| {
+            tls.check_between_nodes(&config, plan.membership)?;
+            Ok(tls)
+        });
         let tls = tls.map_err(|(listener, source)| Fault::Tls { listener, source })?;
         let sasl = NodeSasl::load(&config, plan.membership.is_only_voter())?;
         let first_records = first_records(&config, &plan)?;
@@ -77,8 +80,8 @@ impl Node {
 
         let options = Arc::new(Options::new(config));
         let endpoints = controller_listeners.advertised.clone();
-        let settings =
-            settings::quorum_settings(&options, &sasl, &opened, &plan).with_endpoints(&endpoints);
+        let settings = settings::quorum_settings(&options, &tls, &sasl, &opened, &plan)
+            .with_endpoints(&endpoints);
         let connector = settings.connector.clone();
         let quorum = Quorum::start(settings, Disk, &tasks, None).await?;
         let lock_id = Disk.lock_id(&plan.metadata_dir.join(LOCK));

@@ -14,6 +14,7 @@ use crate::client::{HostAndPort, NodeConnector, TlsSource};
 use crate::config::options::Options;
 use crate::config::{BrokerConfig, SecurityProtocol};
 use crate::os::random;
+use crate::security::tls::TlsListeners;
 use crate::security::tls::outgoing::OutgoingTls;
 use crate::security::token;
 use crate::{controller, quorum};
@@ -21,6 +22,7 @@ use crate::{controller, quorum};
 /// The settings of the quorum.
 pub(super) fn quorum_settings(
     options: &Arc<Options>,
+    tls: &TlsListeners,
     sasl: &NodeSasl,
     opened: &OpenedDirectories,
     plan: &StartPlan,
@@ -50,7 +52,7 @@ pub(super) fn quorum_settings(
             .collect(),
         is_voter: config.roles.controller,
         was_formatted: plan.bootstrap_records.is_some(),
-        connector: connector(options, sasl, controller_listener(config)),
+        connector: connector(options, tls, sasl, controller_listener(config)),
         segment_bytes: u64::try_from(config.metadata_log_segment_bytes).unwrap_or(1 << 30),
         bytes_between_snapshots: u64::try_from(
             config.metadata_log_max_record_bytes_between_snapshots,
@@ -82,10 +84,16 @@ pub(super) fn controller_listener(config: &BrokerConfig) -> &str {
 }
 
 /// Connects to the listener with this name on other nodes.
-pub(super) fn connector(options: &Arc<Options>, sasl: &NodeSasl, listener: &str) -> NodeConnector {
+pub(super) fn connector(
+    options: &Arc<Options>,
+    tls: &TlsListeners,
+    sasl: &NodeSasl,
+    listener: &str,
+) -> NodeConnector {
     let protocol = options.startup_config().endpoints.protocol(listener);
     connector_with(
         options,
+        tls,
         listener,
         protocol.is_some_and(SecurityProtocol::uses_tls),
     )
@@ -95,11 +103,12 @@ pub(super) fn connector(options: &Arc<Options>, sasl: &NodeSasl, listener: &str)
 /// The same without a login, for a listener whose protocol this node's options need not name.
 pub(super) fn connector_with(
     options: &Arc<Options>,
+    tls: &TlsListeners,
     listener: &str,
     uses_tls: bool,
 ) -> NodeConnector {
     let tls = uses_tls.then(|| -> TlsSource {
-        let tls = OutgoingTls::new(options.clone(), listener);
+        let tls = OutgoingTls::new(options.clone(), tls, listener);
         Arc::new(move || tls.client_config().map_err(io::Error::other))
     });
     NodeConnector::new(listener, tls)

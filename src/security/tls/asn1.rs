@@ -138,6 +138,23 @@ pub(super) fn join_octets(value: Value<'_>, tag: u8) -> Result<Cow<'_, [u8]>, Ma
     Ok(Cow::Owned(joined))
 }
 
+/// The DER of a value whose content is these parts.
+pub(super) fn encode(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+    let length: usize = parts.iter().map(|part| part.len()).sum();
+    let mut encoding = Vec::with_capacity(length + 6);
+    encoding.push(tag);
+    match u8::try_from(length) {
+        Ok(short @ 0..0x80) => encoding.push(short),
+        _ => {
+            let digits = length.to_be_bytes().into_iter().skip_while(|it| *it == 0);
+            encoding.push(digits.clone().fold(0x80, |size, _| size + 1));
+            encoding.extend(digits);
+        }
+    }
+    parts.iter().for_each(|part| encoding.extend(*part));
+    encoding
+}
+
 fn split_value(bytes: &[u8], depth: u8) -> Result<(Value<'_>, &[u8]), Malformed> {
     let (&tag, after_tag) = bytes.split_first().ok_or(Malformed)?;
     // Tags of several bytes do not occur in certificates and key stores.
@@ -207,6 +224,19 @@ mod tests {
         assert_eq!(reader.octets().unwrap().len(), 256);
         assert_eq!(reader.small_integer(), Ok(5));
         assert!(reader.is_at_end());
+    }
+
+    #[test]
+    fn written_lengths_are_the_shortest() {
+        for (length, head) in [
+            (0, &[4, 0][..]),
+            (127, &[4, 127]),
+            (128, &[4, 0x81, 128]),
+            (256, &[4, 0x82, 1, 0]),
+        ] {
+            let content = vec![7; length];
+            assert_eq!(encode(OCTET_STRING, &[&content]), [head, &content].concat());
+        }
     }
 
     #[test]

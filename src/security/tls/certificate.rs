@@ -3,6 +3,10 @@
 //! rustls parses only certificates of version 3 and keeps their names to itself, while `openssl x509
 //! -req` writes version 1 unless it is told otherwise.
 
+use std::net::IpAddr;
+
+use rustls::crypto::aws_lc_rs;
+
 use super::asn1::{self, Malformed, Reader, Value, explicit, implicit};
 
 /// The fields of one certificate; they borrow from its encoding.
@@ -36,7 +40,10 @@ impl<'a> Certificate<'a> {
 
         let mut fields = signed.reader();
         let version = match fields.optional(explicit(0))? {
-            Some(version) => version.reader().small_integer()? + 1,
+            Some(version) => match version.reader().small_integer()? {
+                number @ 0..=2 => number + 1,
+                _ => return Err(Malformed),
+            },
             None => 1,
         };
         fields.expect(asn1::INTEGER)?; // serial number
@@ -63,6 +70,28 @@ impl<'a> Certificate<'a> {
             signature_algorithm,
             signature,
             extensions,
+        })
+    }
+
+    /// The content of the AlgorithmIdentifier and the bits of the public key.
+    pub(super) fn public_key_parts(&self) -> Result<(&'a [u8], &'a [u8]), Malformed> {
+        let mut key = Reader::new(self.public_key).sequence()?;
+        let algorithm = key.expect(asn1::SEQUENCE)?.content;
+        Ok((algorithm, bits(key.value()?)?))
+    }
+
+    /// Whether the key of this certificate has signed another, whether it may do so or not.
+    pub(super) fn has_signed(&self, issued: &Certificate<'_>) -> bool {
+        let Ok((key_algorithm, key)) = self.public_key_parts() else {
+            return false;
+        };
+        let algorithms = aws_lc_rs::default_provider().signature_verification_algorithms;
+        algorithms.all.iter().any(|known| {
+            *known.signature_alg_id() == *issued.signature_algorithm
+                && *known.public_key_alg_id() == *key_algorithm
+                && known
+                    .verify_signature(key, issued.signed_part, issued.signature)
+                    .is_ok()
         })
     }
 
@@ -120,16 +149,31 @@ pub(super) struct AlternativeName<'a> {
     pub(super) content: &'a [u8],
 }
 
-impl AlternativeName<'_> {
+impl<'a> AlternativeName<'a> {
     pub(super) const DNS_NAME: u8 = implicit(2) & 0x1f;
-    pub(super) const IP_ADDRESS: u8 = implicit(7) & 0x1f;
+    const IP_ADDRESS: u8 = implicit(7) & 0x1f;
+
+    /// The name if it is that of a host.
+    pub(super) fn host(&self) -> Option<&'a str> {
+        let text = std::str::from_utf8(self.content).ok();
+        text.filter(|_| self.kind == Self::DNS_NAME)
+    }
+
+    /// The name if it is an IP address.
+    pub(super) fn address(&self) -> Option<IpAddr> {
+        match *self.content {
+            _ if self.kind != Self::IP_ADDRESS => None,
+            [a, b, c, d] => Some(IpAddr::from([a, b, c, d])),
+            _ => <[u8; 16]>::try_from(self.content).ok().map(IpAddr::from),
+        }
+    }
 }
 
 const SUBJECT_ALT_NAME: &[u8] = &[0x55, 0x1d, 0x11];
 const COMMON_NAME: &[u8] = &[0x55, 0x04, 0x03];
 
 /// The bytes of a bit string that has a multiple of eight bits.
-pub(super) fn bits(value: Value<'_>) -> Result<&[u8], Malformed> {
+fn bits(value: Value<'_>) -> Result<&[u8], Malformed> {
     match value.content.split_first() {
         Some((0, bytes)) => Ok(bytes),
         _ => Err(Malformed),

@@ -27,22 +27,27 @@ pub(super) struct TrustedCertificate {
     pub(super) certificate: CertificateDer<'static>,
 }
 
-impl KeyStore {
-    /// The certificates that Java trusts if this is a trust store: the trusted ones, and those that
-    /// belong to a private key.
-    pub(super) fn anchors(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
-        let trusted = self.trusted.iter().map(|entry| &entry.certificate);
-        let own = self.keys.iter().filter_map(|entry| entry.chain.first());
-        trusted.chain(own)
-    }
+/// What happens to the private keys of a store.
+#[derive(Clone, Copy)]
+pub(super) enum KeyAccess<'a> {
+    /// They are decrypted with this password.
+    Decrypt(Option<&'a str>),
+    /// They are not read, and their certificates count as trusted ones, as in a trust store of Java.
+    Skip,
 }
 
 /// Why the content of a store cannot be used. The texts say what to change.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum StoreError {
-    #[error("the type is not supported: use PKCS12, JKS or PEM")]
+    #[error(
+        "the type is not supported: use PKCS12, JKS or PEM; `keytool -importkeystore -deststoretype \
+         PKCS12` converts a store"
+    )]
     UnknownType,
-    #[error("it is neither a PKCS12 nor a JKS file")]
+    #[error(
+        "it is neither a PKCS12 nor a JKS file: `keytool -importkeystore -deststoretype PKCS12` \
+         converts a store"
+    )]
     UnknownFormat,
     #[error("it is a PEM file: set the type to PEM")]
     IsPem,

@@ -7,12 +7,23 @@ use super::contents::StoreError;
 use super::identity::IncompatibleStore;
 use super::mapping::InvalidRule;
 use crate::config::ConfigError;
+use crate::config::tls::{Store, TlsOptions};
 
 /// Whether a store contains the keys of this side or the certificates that it trusts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StoreRole {
     Key,
     Trust,
+}
+
+impl StoreRole {
+    /// The store with this role in the options.
+    pub(super) fn store(self, options: &TlsOptions) -> Option<&Store> {
+        match self {
+            Self::Key => options.key_store.as_ref(),
+            Self::Trust => options.trust_store.as_ref(),
+        }
+    }
 }
 
 impl fmt::Display for StoreRole {
@@ -53,11 +64,11 @@ pub(crate) enum TlsError {
     NoCertificate { alias: String },
     #[error("the private key {alias:?} of the keystore does not belong to its certificate")]
     KeyMismatch { alias: String },
-    #[error("the private key {alias:?} of the keystore cannot be used for TLS: {source}")]
-    UnusableKey {
-        alias: String,
-        source: rustls::Error,
-    },
+    #[error(
+        "the private key {alias:?} of the keystore is damaged or of a type that is not supported: \
+         use RSA (not RSASSA-PSS) with 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519"
+    )]
+    UnusableKey { alias: String },
     #[error("the certificate {alias:?} of the keystore is damaged")]
     InvalidCertificate { alias: String },
     #[error(
@@ -75,6 +86,13 @@ pub(crate) enum TlsError {
     NoCipherSuite(String),
     #[error(transparent)]
     Incompatible(#[from] IncompatibleStore),
+    #[error("two nodes with these settings cannot connect to each other: {0}")]
+    RefusesItself(String),
+    #[error(
+        "nodes could no longer connect to each other (all must trust an authority as long as one \
+         uses it): {0}"
+    )]
+    SplitsNodes(String),
     #[error("ssl.principal.mapping.rules: {0}")]
     MappingRules(#[from] InvalidRule),
     #[error(transparent)]
@@ -86,15 +104,16 @@ impl TlsError {
     /// Java class.
     pub(crate) fn to_config_error(&self) -> ConfigError {
         let class = if matches!(self, Self::Incompatible(_)) {
-            "config.ConfigException"
+            "org.apache.kafka.common.config.ConfigException"
         } else if matches!(self, Self::Options(_)) {
-            "errors.InvalidConfigurationException"
+            "org.apache.kafka.common.errors.InvalidConfigurationException"
+        } else if matches!(self, Self::SplitsNodes(_)) {
+            "javax.net.ssl.SSLHandshakeException"
         } else {
-            "KafkaException"
+            "org.apache.kafka.common.KafkaException"
         };
         ConfigError::invalid_config(format!(
-            "Validation of dynamic config update of SSLFactory failed: org.apache.kafka.common.\
-             {class}: {self}"
+            "Validation of dynamic config update of SSLFactory failed: {class}: {self}"
         ))
     }
 }

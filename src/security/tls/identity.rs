@@ -2,7 +2,6 @@
 //! Kafka's `SslFactory.CertificateEntries`.
 
 use std::fmt;
-use std::net::IpAddr;
 
 use rustls::pki_types::CertificateDer;
 
@@ -136,13 +135,8 @@ pub(super) fn check_compatible(
 /// Prints a name like Java's list of its type and text.
 impl fmt::Display for AlternativeName<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let address = match *self.content {
-            _ if self.kind != Self::IP_ADDRESS => None,
-            [a, b, c, d] => Some(IpAddr::from([a, b, c, d])),
-            _ => <[u8; 16]>::try_from(self.content).ok().map(IpAddr::from),
-        };
         let text = String::from_utf8_lossy(self.content);
-        match address {
+        match self.address() {
             Some(address) => write!(f, "[{}, {address}]", self.kind),
             None => write!(f, "[{}, {text}]", self.kind),
         }

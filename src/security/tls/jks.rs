@@ -6,7 +6,7 @@ use aws_lc_rs::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
 use super::asn1::Reader as Asn1Reader;
-use super::contents::{KeyEntry, KeyStore, StoreError, TrustedCertificate};
+use super::contents::{KeyAccess, KeyEntry, KeyStore, StoreError, TrustedCertificate};
 
 const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 const KEY_ENTRY: u32 = 1;
@@ -19,11 +19,11 @@ pub(super) fn is_jks(file: &[u8]) -> bool {
     file.starts_with(&MAGIC)
 }
 
-/// Reads a store. The password checks its integrity, the other one decrypts its private keys.
+/// Reads a store. The password checks its integrity.
 pub(super) fn read(
     file: &[u8],
     password: Option<&str>,
-    key_password: Option<&str>,
+    keys: KeyAccess<'_>,
 ) -> Result<KeyStore, StoreError> {
     let content_len = file
         .len()
@@ -51,6 +51,12 @@ pub(super) fn read(
                 for _ in 0..fields.number()? {
                     chain.push(fields.certificate(version)?);
                 }
+                let KeyAccess::Decrypt(key_password) = keys else {
+                    let own = chain.into_iter().next();
+                    let own = own.map(|certificate| TrustedCertificate { alias, certificate });
+                    store.trusted.extend(own);
+                    continue;
+                };
                 let key_password = key_password.ok_or(StoreError::KeyPasswordMissing)?;
                 let key = decrypt_key(encrypted, key_password)?;
                 store.keys.push(KeyEntry {

@@ -4,25 +4,25 @@
 //! New settings that cannot be used leave the old ones in place. Connections keep the settings that
 //! they started with.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use rustls::pki_types::CertificateDer;
-use tracing::{info, warn};
+use tracing::warn;
 
 use super::certificate::Certificate;
 use super::error::TlsError;
-use super::identity::{self, Identity, IncompatibleStore};
 use super::mapping::{MappingRules, NoMatchingRule};
 use super::name::format_name;
-use super::settings;
+use super::rehearsal::{self, Failure};
+use super::reload::{Reloader, Users};
+use super::settings::Settings;
 use crate::config::BrokerConfig;
 use crate::config::listeners::SecurityProtocol;
+use crate::config::roles::Membership;
 use crate::config::tls::TlsOptions;
 use crate::os::clock;
-use crate::os::disk::{Disk, FileVersion};
 use crate::os::tasks::{self, Tasks};
 use crate::security::principal::Principal;
 
@@ -39,28 +39,25 @@ pub(crate) struct ListenerTls {
 }
 
 struct Loaded {
-    options: TlsOptions,
+    reloader: Reloader,
     /// Whether the options are only those of the configuration file, at the start of the node.
     is_from_file: bool,
-    files: FileVersions,
-    identities: Vec<Identity>,
 }
-
-/// The versions of the key store and of the trust store. A missing file has none.
-pub(super) type FileVersions = [Option<FileVersion>; 2];
 
 impl ListenerTls {
     /// Reads the key store and the trust store of a listener, which waits for the disk.
     pub(crate) fn load(config: &BrokerConfig, listener: &str) -> Result<Self, TlsError> {
         let options = TlsOptions::of_listener(config, listener)?;
         let mapping_rules = MappingRules::parse(&options.principal_mapping_rules)?;
-        let (mut loaded, server_config) = read(options)?;
-        loaded.is_from_file = true;
+        let settings = Settings::load_for_listener(options)?;
         Ok(Self {
             listener: listener.to_owned(),
             mapping_rules,
-            server_config: RwLock::new(server_config),
-            loaded: Mutex::new(loaded),
+            server_config: RwLock::new(Arc::new(settings.server_config()?)),
+            loaded: Mutex::new(Loaded {
+                reloader: Reloader::new(listener, Users::Clients, settings),
+                is_from_file: true,
+            }),
         })
     }
 
@@ -84,110 +81,66 @@ impl ListenerTls {
         Ok(Principal::user(self.mapping_rules.apply(&name)?))
     }
 
-    /// Checks whether the listener could use new options, without using them. Files that changed
-    /// under the same options are not read, as in Kafka: they must not prevent other changes.
+    /// The settings for a connection to the listener with this name on another node.
+    pub(super) fn client_config(&self) -> Result<Arc<rustls::ClientConfig>, TlsError> {
+        let reloader = &mut self.loaded.lock().reloader;
+        // Brokers can join a node that has started alone.
+        reloader.users = Users::Nodes;
+        reloader.client_config()
+    }
+
+    /// Marks the listener as one between nodes, and checks that nodes with its settings connect.
+    fn serve_nodes(&self) -> Result<(), Failure> {
+        let reloader = &mut self.loaded.lock().reloader;
+        reloader.users = Users::Nodes;
+        let settings = reloader.settings_with_trust()?;
+        rehearsal::connect(settings, settings)
+    }
+
+    /// Checks whether the listener could use new options, without using them.
     fn check(&self, config: &BrokerConfig) -> Result<(), TlsError> {
-        let loaded = self.loaded.lock();
-        let options = self.next_options(&loaded, config)?;
-        if options != loaded.options {
-            self.read_if_changed(&loaded, options)?;
-        }
-        Ok(())
+        let options = TlsOptions::of_listener(config, &self.listener)?;
+        self.loaded.lock().reloader.check(&options)
     }
 
     /// Uses new options, and reads files that have changed. The first update comes at the start of
     /// the node, with the options that were set at run time before: all of them apply.
     fn update(&self, config: &BrokerConfig) -> Result<(), TlsError> {
         let mut loaded = self.loaded.lock();
-        if std::mem::take(&mut loaded.is_from_file) {
-            let options = TlsOptions::of_listener(config, &self.listener)?;
-            if options != loaded.options {
-                let (new, server_config) = read(options)?;
-                *loaded = new;
-                *self.server_config.write() = server_config;
-            }
-            return Ok(());
+        let is_first = std::mem::take(&mut loaded.is_from_file);
+        let options = TlsOptions::of_listener(config, &self.listener)?;
+        let reloader = &mut loaded.reloader;
+        let is_same = options == reloader.settings().options;
+        reloader.follow(options.clone());
+        if !is_first || is_same {
+            return self.refresh(reloader);
         }
-        let options = self.next_options(&loaded, config)?;
-        self.replace_if_changed(&mut loaded, options)
+        let mut settings = Settings::load_for_listener(options)?;
+        if reloader.users == Users::Nodes {
+            // Changes are checked against this trust store. Connections report one that is unusable.
+            let _ = settings.load_trust();
+        }
+        *self.server_config.write() = Arc::new(settings.server_config()?);
+        *reloader = Reloader::new(&self.listener, reloader.users, settings);
+        Ok(())
     }
 
     /// Reads files that have changed.
     fn reload_changed_files(&self) {
-        let mut loaded = self.loaded.lock();
-        let options = loaded.options.clone();
-        if let Err(why) = self.replace_if_changed(&mut loaded, options) {
+        if let Err(why) = self.refresh(&mut self.loaded.lock().reloader) {
             warn!(
                 listener = self.listener,
-                "the changed keystore or truststore is not used, the previous one stays: {why}"
+                "the listener keeps its previous keystore and truststore: {why}"
             );
         }
     }
 
-    fn replace_if_changed(&self, loaded: &mut Loaded, options: TlsOptions) -> Result<(), TlsError> {
-        let changed = self.read_if_changed(loaded, options).inspect_err(|_| {
-            // Files that cannot be used are reported once.
-            loaded.files = file_versions(&loaded.options);
-        })?;
-        if let Some((new, server_config)) = changed {
-            *loaded = new;
-            *self.server_config.write() = server_config;
-            info!(
-                listener = self.listener,
-                "new connections use the changed keystore and truststore"
-            );
+    fn refresh(&self, reloader: &mut Reloader) -> Result<(), TlsError> {
+        if reloader.refresh() {
+            *self.server_config.write() = Arc::new(reloader.settings().server_config()?);
         }
         Ok(())
     }
-
-    /// The options after a change. Only key stores and trust stores can change at run time.
-    fn next_options(&self, loaded: &Loaded, config: &BrokerConfig) -> Result<TlsOptions, TlsError> {
-        let next = TlsOptions::of_listener(config, &self.listener)?;
-        Ok(TlsOptions {
-            key_store: next.key_store,
-            trust_store: next.trust_store,
-            ..loaded.options.clone()
-        })
-    }
-
-    fn read_if_changed(
-        &self,
-        loaded: &Loaded,
-        options: TlsOptions,
-    ) -> Result<Option<(Loaded, Arc<rustls::ServerConfig>)>, TlsError> {
-        if options == loaded.options && file_versions(&options) == loaded.files {
-            return Ok(None);
-        }
-        if options.key_store.is_none() {
-            return Err(IncompatibleStore::NoKeyStore.into());
-        }
-        if loaded.options.trust_store.is_none() && options.trust_store.is_some() {
-            return Err(IncompatibleStore::NewTrustStore.into());
-        }
-        let (new, server_config) = read(options)?;
-        identity::check_compatible(&loaded.identities, &new.identities, &new.options)?;
-        Ok(Some((new, server_config)))
-    }
-}
-
-fn read(options: TlsOptions) -> Result<(Loaded, Arc<rustls::ServerConfig>), TlsError> {
-    // A file that changes while it is read is read again later.
-    let files = file_versions(&options);
-    let (server_config, identities) = settings::server_config(&options)?;
-    let loaded = Loaded {
-        options,
-        is_from_file: false,
-        files,
-        identities,
-    };
-    Ok((loaded, Arc::new(server_config)))
-}
-
-pub(super) fn file_versions(options: &TlsOptions) -> FileVersions {
-    [&options.key_store, &options.trust_store].map(|store| {
-        let path = store.as_ref()?.source.path()?;
-        Disk.file_version(Path::new(path)).ok()
-    })
 }
 
 /// The listeners of this node that use TLS.
@@ -212,6 +165,39 @@ impl TlsListeners {
                 .map_err(|error| (name.to_owned(), error))
         };
         Ok(Self(names.map(load).collect::<Result<_, _>>()?))
+    }
+
+    /// Checks that the listeners between nodes accept their own certificates. The error names the
+    /// listener.
+    ///
+    /// Other nodes may have other stores, so a failure is a warning. Only a voter whose certificate
+    /// lacks a usage does not start: it is client and server of the other voters, and no trusted
+    /// authority can make up for that.
+    pub(crate) fn check_between_nodes(
+        &self,
+        config: &BrokerConfig,
+        membership: Membership,
+    ) -> Result<(), (String, TlsError)> {
+        if membership != Membership::Member {
+            return Ok(());
+        }
+        let endpoints = &config.endpoints;
+        let of_voters = endpoints.controller_names.first();
+        let of_brokers = Some(&endpoints.inter_broker);
+        for (name, is_of_voters) in [(of_voters, true), (of_brokers, false)] {
+            let Some(tls) = name.and_then(|name| self.get(&name.to_uppercase())) else {
+                continue;
+            };
+            let Err(failure) = tls.serve_nodes() else {
+                continue;
+            };
+            let why = TlsError::RefusesItself(failure.cause);
+            if is_of_voters && failure.is_wrong_usage {
+                return Err((tls.listener.clone(), why));
+            }
+            warn!(listener = tls.listener, "{why}");
+        }
+        Ok(())
     }
 
     /// The settings of a listener; `None` if it does not use TLS.
@@ -271,3 +257,7 @@ impl TlsListeners {
 #[cfg(test)]
 #[path = "listener_test.rs"]
 mod tests;
+
+#[cfg(test)]
+#[path = "nodes_test.rs"]
+mod nodes_tests;

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use rustls::pki_types::ServerName;
-use rustls::{ClientConnection, ProtocolVersion, ServerConnection};
+use rustls::{Connection, ProtocolVersion};
 
 use super::*;
 use crate::os::disk::TempDir;
@@ -60,24 +60,13 @@ fn connect(
     listener: &ListenerTls,
     client: &Arc<rustls::ClientConfig>,
     host: &str,
-) -> Result<ServerConnection, rustls::Error> {
+) -> Result<Connection, rustls::Error> {
     let host = ServerName::try_from(host.to_owned()).unwrap();
-    let mut client = ClientConnection::new(client.clone(), host)?;
-    let mut server = ServerConnection::new(listener.server_config())?;
-    while client.is_handshaking() || server.is_handshaking() || client.wants_write() {
-        let mut bytes = Vec::new();
-        client.write_tls(&mut bytes).unwrap();
-        server.read_tls(&mut bytes.as_slice()).unwrap();
-        server.process_new_packets()?;
-        let mut bytes = Vec::new();
-        server.write_tls(&mut bytes).unwrap();
-        client.read_tls(&mut bytes.as_slice()).unwrap();
-        client.process_new_packets()?;
-    }
-    Ok(server)
+    let connected = rehearsal::handshake(client.clone(), listener.server_config(), host);
+    Ok(connected.map_err(|(error, _)| error)?.1)
 }
 
-fn principal(listener: &ListenerTls, connection: &ServerConnection) -> String {
+fn principal(listener: &ListenerTls, connection: &Connection) -> String {
     listener
         .principal(connection.peer_certificates())
         .unwrap()
@@ -166,6 +155,31 @@ fn a_certificate_of_an_unknown_signer_is_refused() {
 }
 
 #[test]
+fn a_key_store_with_a_key_password_is_also_a_trust_store() {
+    let path = testdata("separate-key-password.jks");
+    let mut options = java_key_store(&path).to_vec();
+    options.extend([
+        ("ssl.key.password", "keysecret"),
+        ("ssl.client.auth", "required"),
+        ("ssl.truststore.location", &path),
+        ("ssl.truststore.password", "secret"),
+    ]);
+    let listener = load(&options).unwrap();
+    let client = pem_client(Some("all.pem"), "root.pem");
+    let connection = connect(&listener, &client, "localhost").unwrap();
+    assert_eq!(principal(&listener, &connection), "User:CN=server,O=Test");
+}
+
+#[test]
+fn a_listener_without_client_certificates_needs_no_readable_trust_store() {
+    let path = testdata("java.p12");
+    let mut options = java_key_store(&path).to_vec();
+    options.push(("ssl.truststore.location", "missing.jks"));
+    let listener = load(&options).unwrap();
+    connect(&listener, &pem_client(None, "root.pem"), "localhost").unwrap();
+}
+
+#[test]
 fn protocols_and_cipher_suites_have_the_names_of_java() {
     let path = testdata("java.p12");
     let with = |more: &[(&str, &str)]| {
@@ -246,7 +260,21 @@ fn errors_at_the_start_say_what_to_change() {
             .unwrap()
             .ends_with("does not belong to its certificate")
     );
+    let path = testdata("chains/pss-key.pem");
+    let refused = load(&[
+        ("ssl.keystore.type", "PEM"),
+        ("ssl.keystore.location", &path),
+    ]);
+    assert!(refused.err().unwrap().contains("use RSA (not RSASSA-PSS)"));
     let path = testdata("java.p12");
+    let refused = load(
+        &[
+            &java_key_store(&path)[..],
+            &[("ssl.keystore.type", "JCEKS")],
+        ]
+        .concat(),
+    );
+    assert!(refused.err().unwrap().contains("-deststoretype PKCS12"));
     let mut options = java_key_store(&path).to_vec();
     options.push(("ssl.principal.mapping.rules", "DEFAULTS"));
     assert_eq!(
@@ -259,18 +287,7 @@ fn errors_at_the_start_say_what_to_change() {
 fn presented_certificate(listener: &ListenerTls) -> Vec<u8> {
     let host = ServerName::try_from("localhost").unwrap();
     let client = pem_client(None, "root.pem");
-    let mut client = ClientConnection::new(client, host).unwrap();
-    let mut server = ServerConnection::new(listener.server_config()).unwrap();
-    while client.peer_certificates().is_none() {
-        let mut bytes = Vec::new();
-        client.write_tls(&mut bytes).unwrap();
-        server.read_tls(&mut bytes.as_slice()).unwrap();
-        server.process_new_packets().unwrap();
-        let mut bytes = Vec::new();
-        server.write_tls(&mut bytes).unwrap();
-        client.read_tls(&mut bytes.as_slice()).unwrap();
-        client.process_new_packets().unwrap();
-    }
+    let (client, _) = rehearsal::handshake(client, listener.server_config(), host).unwrap();
     client.peer_certificates().unwrap()[0].to_vec()
 }
 

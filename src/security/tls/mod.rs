@@ -3,7 +3,11 @@
 //!
 //! - [`listener`]: the settings of a listener, which can change while the node runs
 //! - [`outgoing`]: the settings for connections to other nodes
+//! - [`reload`]: replaces their stores while the node runs
+//! - [`rehearsal`]: a handshake in memory, which shows whether nodes could connect
 //! - [`settings`]: turns options into the configuration of rustls
+//! - [`keys`]: which key a handshake uses
+//! - [`source`]: reads the store that options name
 //! - [`store`]: reads key stores and trust stores in any format
 //! - [`contents`]: their keys and certificates
 //! - [`pem`]: the PEM format
@@ -16,16 +20,25 @@
 //! - [`mapping`]: the rules that turn such a name into a principal
 //! - [`pattern`]: Java's syntax of the patterns in these rules
 //! - [`identity`]: which certificates may replace others while the node runs
-//! - [`verify`]: decides whether the certificate of a client or server is trusted
+//! - [`verify`]: the verifiers that rustls calls
+//! - [`trust`]: decides whether the certificate of a client or server is trusted
+//! - [`restate`]: the form in which webpki gets certificates
+//! - [`host`]: whether a certificate is issued for a host
 //! - [`usage`]: what the extensions of a certificate allow its owner to do
+//! - [`distrust`]: why the certificate of a peer is refused
+//! - [`failure`]: the causes of failed connections in words
 //! - [`error`]: why options, files or certificates cannot be used
 
 mod asn1;
 mod certificate;
 mod contents;
+mod distrust;
 pub(crate) mod error;
+pub(crate) mod failure;
+mod host;
 mod identity;
 mod jks;
+mod keys;
 pub(crate) mod listener;
 pub(crate) mod mapping;
 mod name;
@@ -34,8 +47,15 @@ mod pattern;
 mod pbe;
 mod pem;
 mod pkcs12;
+mod rehearsal;
+mod reload;
+mod restate;
 mod settings;
+mod source;
 mod store;
+#[cfg(test)]
+mod testdata;
+mod trust;
 mod usage;
 mod verify;
 
@@ -43,20 +63,26 @@ use std::sync::Arc;
 
 pub(crate) use self::error::TlsError;
 pub(crate) use self::listener::{ListenerTls, TlsListeners};
+use self::settings::Settings;
 use crate::config::BrokerConfig;
 use crate::config::tls::TlsOptions;
 
 /// The settings of a client with `security.protocol=SSL`. This reads the key store and the trust
 /// store, which waits for the disk.
 pub(crate) fn client_config(options: &TlsOptions) -> Result<Arc<rustls::ClientConfig>, TlsError> {
-    settings::client_config(options).map(Arc::new)
+    let mut settings = Settings::load(options.clone())?;
+    settings.load_trust()?;
+    settings.client_config().map(Arc::new)
 }
 
-/// The settings of a client on this machine that checks whether a listener serves.
+/// The settings of a client on this machine that checks whether a listener serves. It trusts the
+/// certificates of the listener, and presents one of them if the listener trusts its issuer.
+/// Otherwise the connection may end with a [refusal](failure::is_certificate_refusal).
 pub(crate) fn local_client_config(
     config: &BrokerConfig,
     listener: &str,
 ) -> Result<Arc<rustls::ClientConfig>, TlsError> {
-    let options = TlsOptions::of_listener(config, listener)?;
-    settings::local_client_config(&options).map(Arc::new)
+    let mut settings = Settings::load(TlsOptions::of_listener(config, listener)?)?;
+    settings.trust_own_keys()?;
+    settings.client_config().map(Arc::new)
 }

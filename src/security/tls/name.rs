@@ -115,6 +115,7 @@ const TEXT_TAGS: [u8; 6] = [0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e];
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::security::tls::testdata::from_hex;
 
     /// Each line has an encoded name and what `X500Principal.getName()` of Java 17 returns for it,
     /// both in hexadecimal form.
@@ -126,13 +127,6 @@ mod tests {
             let expected = String::from_utf8(from_hex(expected)).unwrap();
             assert_eq!(name, expected, "{encoded}");
         }
-    }
-
-    fn from_hex(text: &str) -> Vec<u8> {
-        let digits = (0..text.len()).step_by(2);
-        digits
-            .map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap())
-            .collect()
     }
 
     #[test]

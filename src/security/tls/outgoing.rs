@@ -5,50 +5,57 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rustls::ClientConfig;
-use tracing::warn;
 
 use super::error::TlsError;
-use super::listener::{FileVersions, file_versions};
+use super::listener::{ListenerTls, TlsListeners};
+use super::reload::{Reloader, Users};
+use super::settings::Settings;
 use crate::config::options::Options;
 use crate::config::tls::TlsOptions;
 
 pub(crate) struct OutgoingTls {
     options: Arc<Options>,
     listener: String,
-    loaded: Mutex<Option<Loaded>>,
-}
-
-struct Loaded {
-    source: (FileVersions, TlsOptions),
-    config: Arc<ClientConfig>,
+    /// The listener of that name, if this node has one. Connections then use its stores, so that a
+    /// store which it has refused is not used either.
+    own_listener: Option<Arc<ListenerTls>>,
+    /// The stores without such a listener, from the first connection on.
+    reloader: Mutex<Option<Reloader>>,
 }
 
 impl OutgoingTls {
     /// Reads nothing yet, since a single node never connects to another.
-    pub(crate) fn new(options: Arc<Options>, listener: &str) -> Self {
+    pub(crate) fn new(options: Arc<Options>, listeners: &TlsListeners, listener: &str) -> Self {
         Self {
             options,
             listener: listener.to_owned(),
-            loaded: Mutex::default(),
+            own_listener: listeners.get(&listener.to_uppercase()),
+            reloader: Mutex::default(),
         }
     }
 
     /// The settings for a new connection. This reads changed stores, which waits for the disk.
     pub(crate) fn client_config(&self) -> Result<Arc<ClientConfig>, TlsError> {
+        if let Some(listener) = &self.own_listener {
+            return listener.client_config();
+        }
         let options = TlsOptions::of_listener(&self.options.current().config, &self.listener)?;
-        let source = (file_versions(&options), options);
-        let mut loaded = self.loaded.lock();
-        let config = match &*loaded {
-            None => super::client_config(&source.1)?,
-            Some(old) if old.source == source => old.config.clone(),
-            Some(old) => super::client_config(&source.1).unwrap_or_else(|why| {
-                warn!(
-                    listener = self.listener,
-                    "connections to other nodes keep the previous keystore and truststore: {why}"
-                );
-                old.config.clone()
-            }),
+        let load = || {
+            let mut settings = Settings::load(options.clone())?;
+            settings.load_trust()?;
+            Ok::<_, TlsError>(Reloader::new(&self.listener, Users::Outgoing, settings))
         };
-        Ok(loaded.insert(Loaded { source, config }).config.clone())
+        let mut current = self.reloader.lock();
+        let reloader = match current.take() {
+            None => load()?,
+            // The first connection precedes the options that were set at run time, so these may be
+            // several renewals ahead.
+            Some(old) if old.settings().options != options => load().unwrap_or(old),
+            Some(old) => old,
+        };
+        let reloader = current.insert(reloader);
+        reloader.follow(options);
+        reloader.refresh();
+        reloader.client_config()
     }
 }

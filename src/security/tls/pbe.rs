@@ -270,10 +270,25 @@ fn decrypt_cbc<C: BlockCipherDecrypt>(
     Ok(plain.map_err(|_| StoreError::WrongPassword)?.to_vec())
 }
 
+/// The error for a method of encryption, with its name in OpenSSL if it is a common one.
 pub(super) fn unsupported(oid: &[u8]) -> StoreError {
+    const NAMES: &[(&str, &str)] = &[
+        ("1.2.840.113549.1.5.3", "PBE-MD5-DES"),
+        ("1.2.840.113549.1.5.6", "PBE-MD5-RC2-64"),
+        ("1.2.840.113549.1.5.10", "PBE-SHA1-DES"),
+        ("1.2.840.113549.1.5.11", "PBE-SHA1-RC2-64"),
+        ("1.2.840.113549.1.12.1.1", "PBE-SHA1-RC4-128"),
+        ("1.2.840.113549.1.12.1.2", "PBE-SHA1-RC4-40"),
+        ("1.3.14.3.2.7", "DES-CBC"),
+        ("1.3.6.1.4.1.11591.4.11", "scrypt"),
+    ];
     let mut text = String::new();
     write_oid(&mut text, oid);
-    StoreError::UnsupportedEncryption(text)
+    let known = NAMES.iter().find(|(known, _)| *known == text);
+    StoreError::UnsupportedEncryption(match known {
+        Some((_, name)) => (*name).to_owned(),
+        None => format!("with the identifier {text}"),
+    })
 }
 
 const PBES2: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 13];

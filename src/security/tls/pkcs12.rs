@@ -3,14 +3,12 @@
 //! `p12-keystore`, the library for such files, depends on pre-releases, accepts only one password,
 //! and lets a file choose how long reading takes.
 
-use std::collections::HashMap;
-
 use aws_lc_rs::{constant_time, digest, hmac};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
 use super::asn1::{self, Malformed, Reader, explicit, implicit, join_octets};
 use super::certificate::Certificate;
-use super::contents::{KeyEntry, KeyStore, StoreError, TrustedCertificate};
+use super::contents::{KeyAccess, KeyEntry, KeyStore, StoreError, TrustedCertificate};
 use super::pbe::{self, Effort, Password, Purpose};
 
 /// The number of certificates between that of a key and the root.
@@ -19,12 +17,11 @@ const MAX_CHAIN: usize = 16;
 /// The number of bags that may contain each other.
 const MAX_BAG_DEPTH: u8 = 4;
 
-/// Reads a file. The password decrypts it and checks its integrity, the other one decrypts its
-/// private keys.
+/// Reads a file. The password decrypts it and checks its integrity.
 pub(super) fn read(
     file: &[u8],
     password: Option<&str>,
-    key_password: Option<&str>,
+    access: KeyAccess<'_>,
 ) -> Result<KeyStore, StoreError> {
     let mut outer = Reader::new(file).sequence()?;
     outer.small_integer()?; // version
@@ -50,9 +47,10 @@ pub(super) fn read(
     }
     let mut bags = Bags {
         password,
-        key_password,
+        access,
         effort,
         keys: Vec::new(),
+        skipped_keys: Vec::new(),
         certificates: Vec::new(),
     };
     let mut parts = Reader::new(&content).sequence()?;
@@ -139,9 +137,10 @@ fn find<T: Copy>(table: &[(&[u8], T)], oid: &[u8]) -> Result<T, StoreError> {
 /// The keys and certificates that were found so far.
 struct Bags<'a> {
     password: Option<Password<'a>>,
-    key_password: Option<&'a str>,
+    access: KeyAccess<'a>,
     effort: Effort,
     keys: Vec<(Attributes, PrivatePkcs8KeyDer<'static>)>,
+    skipped_keys: Vec<Attributes>,
     certificates: Vec<(Attributes, CertificateDer<'static>)>,
 }
 
@@ -176,18 +175,21 @@ impl Bags<'_> {
                 Some(attributes) => read_attributes(attributes.reader())?,
                 None => Attributes::default(),
             };
-            match kind {
-                KEY_BAG => {
+            match (kind, self.access) {
+                (KEY_BAG | ENCRYPTED_KEY_BAG, KeyAccess::Skip) => {
+                    self.skipped_keys.push(attributes)
+                }
+                (KEY_BAG, _) => {
                     let key = value.expect(asn1::SEQUENCE)?.encoding.to_vec();
                     self.keys.push((attributes, key.into()));
                 }
-                ENCRYPTED_KEY_BAG => {
+                (ENCRYPTED_KEY_BAG, KeyAccess::Decrypt(password)) => {
                     let encrypted = value.expect(asn1::SEQUENCE)?.encoding;
-                    let password = self.key_password.ok_or(StoreError::KeyPasswordMissing)?;
+                    let password = password.ok_or(StoreError::KeyPasswordMissing)?;
                     let key = pbe::decrypt_key(encrypted, password, &mut self.effort)?;
                     self.keys.push((attributes, key.into()));
                 }
-                CERTIFICATE_BAG => {
+                (CERTIFICATE_BAG, _) => {
                     let mut bag = value.sequence()?;
                     if bag.oid()? == X509_CERTIFICATE {
                         let certificate = bag.expect(explicit(0))?.reader().octets()?;
@@ -195,7 +197,7 @@ impl Bags<'_> {
                             .push((attributes, certificate.into_owned().into()));
                     }
                 }
-                NESTED_BAGS if depth < MAX_BAG_DEPTH => self.read(value, depth + 1)?,
+                (NESTED_BAGS, _) if depth < MAX_BAG_DEPTH => self.read(value, depth + 1)?,
                 // Revocation lists and secret keys have no use here.
                 _ => {}
             }
@@ -205,34 +207,13 @@ impl Bags<'_> {
 
     /// Gives each key its certificate and those of the signers, as far as the file contains them.
     fn into_store(self) -> KeyStore {
-        let subject =
-            |der: &CertificateDer<'_>| Some(Certificate::parse(der).ok()?.subject.to_vec());
-        let by_subject: HashMap<Vec<u8>, &CertificateDer<'static>> = self
-            .certificates
-            .iter()
-            .filter_map(|(_, certificate)| Some((subject(certificate)?, certificate)))
-            .collect();
-        let chain_from = |first: &CertificateDer<'static>| {
-            let mut chain = vec![first.clone()];
-            while let Some(last) = chain.last().and_then(|last| Certificate::parse(last).ok())
-                && last.issuer != last.subject
-                && chain.len() < MAX_CHAIN
-                && let Some(issuer) = by_subject.get(last.issuer)
-            {
-                chain.push((*issuer).clone());
-            }
-            chain
-        };
-        let has_no_keys = self.keys.is_empty();
+        let has_no_keys = self.keys.is_empty() && self.skipped_keys.is_empty();
         let keys = self.keys.iter().map(|(attributes, key)| {
-            let own = self
-                .certificates
-                .iter()
-                .find(|(other, _)| other.key_id == attributes.key_id);
+            let own = self.certificate_of(attributes);
             KeyEntry {
                 alias: attributes.alias.clone().unwrap_or_default(),
                 key: key.clone_key().into(),
-                chain: own.map(|(_, first)| chain_from(first)).unwrap_or_default(),
+                chain: own.map(|(_, it)| self.chain_from(it)).unwrap_or_default(),
             }
         });
         let keys = keys.collect();
@@ -246,6 +227,8 @@ impl Bags<'_> {
             .certificates
             .iter()
             .filter(|(attributes, _)| attributes.is_trusted || (has_no_keys && has_no_marks));
+        let skipped = self.skipped_keys.iter();
+        let trusted = trusted.chain(skipped.filter_map(|key| self.certificate_of(key)));
         let trusted = trusted.map(|(attributes, certificate)| TrustedCertificate {
             alias: attributes.alias.clone().unwrap_or_default(),
             certificate: certificate.clone(),
@@ -254,6 +237,34 @@ impl Bags<'_> {
             keys,
             trusted: trusted.collect(),
         }
+    }
+
+    fn certificate_of(&self, key: &Attributes) -> Option<&(Attributes, CertificateDer<'static>)> {
+        let mut all = self.certificates.iter();
+        all.find(|(other, _)| other.key_id == key.key_id)
+    }
+
+    fn chain_from(&self, first: &CertificateDer<'static>) -> Vec<CertificateDer<'static>> {
+        let mut chain = vec![first.clone()];
+        while chain.len() < MAX_CHAIN
+            && let Some(issuer) = chain.last().and_then(|last| self.issuer_of(last))
+            && !chain.contains(issuer)
+        {
+            chain.push(issuer.clone());
+        }
+        chain
+    }
+
+    /// Among certificates with the name of the issuer, the one whose key has signed, and among
+    /// renewals of that one the one that expires last.
+    fn issuer_of(&self, issued: &[u8]) -> Option<&CertificateDer<'static>> {
+        let issued = Certificate::parse(issued).ok();
+        let issued = issued.filter(|it| it.issuer != it.subject)?;
+        let all = self.certificates.iter();
+        let all = all.filter_map(|(_, der)| Some((der, Certificate::parse(der).ok()?)));
+        let named = all.filter(|(_, it)| it.subject == issued.issuer);
+        let best = named.max_by_key(|(_, it)| (it.has_signed(&issued), it.valid_seconds.1));
+        best.map(|(der, _)| der)
     }
 }
 

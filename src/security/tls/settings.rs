@@ -1,114 +1,171 @@
 //! Turns the options of TLS into the configuration of rustls.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use rustls::crypto::aws_lc_rs::kx_group;
 use rustls::crypto::{CryptoProvider, SupportedKxGroup, aws_lc_rs, ring};
 use rustls::pki_types::CertificateDer;
-use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::server::NoServerSessionStorage;
 use rustls::{
     CipherSuite, ClientConfig, ServerConfig, SupportedCipherSuite, SupportedProtocolVersion,
     version,
 };
 use tracing::warn;
 
-use super::certificate::Certificate;
-use super::contents::{KeyEntry, KeyStore, StoreError};
 use super::error::{StoreRole, TlsError};
-use super::identity::{self, Identity};
-use super::store;
-use super::verify::{ClientVerifier, ServerVerifier, Trust};
-use crate::config::tls::{ClientAuth, Store, StoreSource, TlsOptions};
-use crate::os::clock;
-use crate::os::disk::Disk;
+use super::identity::Identity;
+use super::keys::Keys;
+use super::source;
+use super::trust::Trust;
+use super::verify::{ClientVerifier, ServerVerifier};
+use crate::config::tls::{ClientAuth, TlsOptions};
+use crate::os::disk::FileVersion;
 
-/// The largest file that is read as a key store or trust store. The certificates that a system trusts
-/// take less than 1 MiB.
-const STORE_MAX_BYTES: u64 = 16 << 20;
+/// Options with the contents of their stores.
+#[derive(Clone)]
+pub(super) struct Settings {
+    pub(super) options: TlsOptions,
+    provider: Arc<CryptoProvider>,
+    keys: Option<Arc<Keys>>,
+    /// `None` until it is needed: a listener that asks for no certificates may never use it.
+    trust: Option<Arc<Trust>>,
+    key_file: Option<FileVersion>,
+    trust_file: Option<FileVersion>,
+}
 
-/// The settings of a listener, and the owners of its certificates.
-pub(super) fn server_config(
-    options: &TlsOptions,
-) -> Result<(ServerConfig, Vec<Identity>), TlsError> {
-    let provider = provider(options)?;
-    let store = options.key_store.as_ref().ok_or(TlsError::NoKeyStore)?;
-    let store = read_store(store, StoreRole::Key)?;
-    let keys = certified_keys(&store, &provider)?;
-    let versions = protocol_versions(options)?;
-    let builder = ServerConfig::builder_with_provider(provider.clone());
-    let builder = builder.with_protocol_versions(&versions)?;
-    let builder = match options.client_auth {
-        ClientAuth::None => builder.with_no_client_auth(),
-        ClientAuth::Requested | ClientAuth::Required => {
-            let trust = Trust::new(trusted_certificates(options)?, &provider);
-            let is_required = options.client_auth == ClientAuth::Required;
-            let verifier = ClientVerifier::new(trust, is_required, &provider);
-            builder.with_client_cert_verifier(Arc::new(verifier.ok_or(TlsError::NoTrust)?))
+impl Settings {
+    /// Reads the key store, if there is one. This and all that reads waits for the disk.
+    pub(super) fn load(options: TlsOptions) -> Result<Self, TlsError> {
+        let mut settings = Self {
+            provider: provider(&options)?,
+            options: options.clone(),
+            keys: None,
+            trust: None,
+            key_file: None,
+            trust_file: None,
+        };
+        settings.read(StoreRole::Key, &options)?;
+        settings.warn_if_out_of_date();
+        Ok(settings)
+    }
+
+    /// Reads the stores that a listener needs for its clients.
+    pub(super) fn load_for_listener(options: TlsOptions) -> Result<Self, TlsError> {
+        let mut settings = Self::load(options)?;
+        settings.keys.as_ref().ok_or(TlsError::NoKeyStore)?;
+        if settings.options.client_auth != ClientAuth::None {
+            settings.load_trust()?;
         }
-    };
-    let mut config = builder.with_cert_resolver(Arc::new(KeyChoice(keys)));
-    // Clients resume sessions by tickets, for which this side keeps no memory.
-    config.session_storage = Arc::new(NoServerSessionStorage {});
-    config.ticketer = aws_lc_rs::Ticketer::new()?;
-    // Connections encrypt their records themselves, without the copies of rustls.
-    config.enable_secret_extraction = true;
-    config.ignore_client_order = !options.cipher_suites.is_empty();
-    Ok((config, identity::identities(&store)))
-}
+        Ok(settings)
+    }
 
-/// The settings of a client.
-pub(super) fn client_config(options: &TlsOptions) -> Result<ClientConfig, TlsError> {
-    client_config_with_trust(options, trusted_certificates(options)?)
-}
+    /// Reads the trust store, unless that has happened.
+    pub(super) fn load_trust(&mut self) -> Result<(), TlsError> {
+        match self.trust {
+            Some(_) => Ok(()),
+            None => self.read(StoreRole::Trust, &self.options.clone()),
+        }
+    }
 
-/// The settings of a client on the machine of a listener with these options. It trusts the
-/// certificates of the listener, whatever their names, and presents one of them.
-pub(super) fn local_client_config(options: &TlsOptions) -> Result<ClientConfig, TlsError> {
-    let store = options.key_store.as_ref().ok_or(TlsError::NoKeyStore)?;
-    let keys = read_store(store, StoreRole::Key)?.keys;
-    let own = keys.iter().filter_map(|key| key.chain.first().cloned());
-    let options = TlsOptions {
-        checks_host_name: false,
-        ..options.clone()
-    };
-    client_config_with_trust(&options, own.collect())
-}
+    /// Trusts the certificates of the own keys, whatever their names, in place of the trust store.
+    pub(super) fn trust_own_keys(&mut self) -> Result<(), TlsError> {
+        let keys = self.keys.as_ref().ok_or(TlsError::NoKeyStore)?;
+        self.trust = Some(self.trust_in(keys.certificates())?);
+        self.options.checks_host_name = false;
+        Ok(())
+    }
 
-fn client_config_with_trust(
-    options: &TlsOptions,
-    trusted: Vec<CertificateDer<'static>>,
-) -> Result<ClientConfig, TlsError> {
-    let provider = provider(options)?;
-    let versions = protocol_versions(options)?;
-    let verifier = ServerVerifier {
-        trust: Trust::new(trusted, &provider),
-        checks_host_name: options.checks_host_name,
-    };
-    let builder = ClientConfig::builder_with_provider(provider.clone());
-    let builder = builder.with_protocol_versions(&versions)?;
-    let builder = builder
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier));
-    let Some(store) = &options.key_store else {
-        return Ok(builder.with_no_client_auth());
-    };
-    let keys = certified_keys(&read_store(store, StoreRole::Key)?, &provider)?;
-    let key = keys.into_iter().next().ok_or(TlsError::NoKeyStore)?;
-    Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))))
-}
+    /// Replaces one store by that of `options`. After an error nothing has changed.
+    pub(super) fn read(&mut self, role: StoreRole, options: &TlsOptions) -> Result<(), TlsError> {
+        let store = role.store(options);
+        // A file that changes while it is read is read again later.
+        let file = source::file_version(store);
+        let contents = store.map(|store| source::read(store, role)).transpose()?;
+        match role {
+            StoreRole::Key => {
+                let keys = contents.map(|it| Keys::new(&it, &self.provider));
+                self.keys = keys.transpose()?.map(Arc::new);
+                (self.options.key_store, self.key_file) = (store.cloned(), file);
+            }
+            StoreRole::Trust => {
+                let certificates = match contents {
+                    Some(it) => it.trusted.into_iter().map(|it| it.certificate).collect(),
+                    None => rustls_native_certs::load_native_certs().certs,
+                };
+                self.trust = Some(self.trust_in(certificates)?);
+                (self.options.trust_store, self.trust_file) = (store.cloned(), file);
+            }
+        }
+        Ok(())
+    }
 
-/// Offers the first key that the client can verify, as Java does for stores with keys of several
-/// types. The host name that the client sends is ignored, as in Kafka.
-#[derive(Debug)]
-struct KeyChoice(Vec<Arc<CertifiedKey>>);
+    fn trust_in(&self, trusted: Vec<CertificateDer<'static>>) -> Result<Arc<Trust>, TlsError> {
+        let trust = Trust::new(trusted, self.provider.signature_verification_algorithms);
+        trust.map(Arc::new).ok_or(TlsError::NoTrust)
+    }
 
-impl ResolvesServerCert for KeyChoice {
-    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let schemes = hello.signature_schemes();
-        let fits = |key: &&Arc<CertifiedKey>| key.key.choose_scheme(schemes).is_some();
-        self.0.iter().find(fits).or_else(|| self.0.first()).cloned()
+    /// Whether a store is that of `options`, and its file has not changed since it was read.
+    pub(super) fn is_current(&self, role: StoreRole, options: &TlsOptions) -> bool {
+        let store = role.store(options);
+        let is_same_file = |read: &Option<FileVersion>| *read == source::file_version(store);
+        store == role.store(&self.options)
+            && match role {
+                StoreRole::Key => is_same_file(&self.key_file),
+                StoreRole::Trust => self.trust.is_none() || is_same_file(&self.trust_file),
+            }
+    }
+
+    /// The owners of the certificates in the key store.
+    pub(super) fn identities(&self) -> &[Identity] {
+        self.keys.as_ref().map_or(&[], |keys| &keys.identities)
+    }
+
+    /// Warns of own certificates that are not valid now.
+    pub(super) fn warn_if_out_of_date(&self) {
+        if let Some(keys) = &self.keys {
+            keys.warn_if_out_of_date();
+        }
+    }
+
+    /// The settings of a listener.
+    pub(super) fn server_config(&self) -> Result<ServerConfig, TlsError> {
+        let keys = self.keys.clone().ok_or(TlsError::NoKeyStore)?;
+        let builder = ServerConfig::builder_with_provider(self.provider.clone());
+        let builder = builder.with_protocol_versions(&protocol_versions(&self.options)?)?;
+        let builder = match self.options.client_auth {
+            ClientAuth::None => builder.with_no_client_auth(),
+            ClientAuth::Requested | ClientAuth::Required => {
+                let trust = self.trust.clone().ok_or(TlsError::NoTrust)?;
+                let is_required = self.options.client_auth == ClientAuth::Required;
+                builder.with_client_cert_verifier(Arc::new(ClientVerifier::new(trust, is_required)))
+            }
+        };
+        let mut config = builder.with_cert_resolver(keys);
+        // Clients resume sessions by tickets, for which this side keeps no memory. New settings have
+        // a new key for them, so that a client that is no longer trusted cannot resume.
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.ticketer = aws_lc_rs::Ticketer::new()?;
+        // Connections encrypt their records themselves, without the copies of rustls.
+        config.enable_secret_extraction = true;
+        config.ignore_client_order = !self.options.cipher_suites.is_empty();
+        Ok(config)
+    }
+
+    /// The settings of a client.
+    pub(super) fn client_config(&self) -> Result<ClientConfig, TlsError> {
+        let verifier = ServerVerifier {
+            trust: self.trust.clone().ok_or(TlsError::NoTrust)?,
+            checks_host_name: self.options.checks_host_name,
+        };
+        let builder = ClientConfig::builder_with_provider(self.provider.clone());
+        let builder = builder.with_protocol_versions(&protocol_versions(&self.options)?)?;
+        let builder = builder
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier));
+        Ok(match self.keys.clone() {
+            Some(keys) => builder.with_client_cert_resolver(keys),
+            None => builder.with_no_client_auth(),
+        })
     }
 }
 
@@ -196,132 +253,4 @@ fn protocol_versions(
         true => Err(TlsError::NoProtocol(options.enabled_protocols.join(","))),
         false => Ok(versions),
     }
-}
-
-/// The certificates of the trust store, or without one those that the operating system trusts.
-fn trusted_certificates(options: &TlsOptions) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let certificates: Vec<_> = match &options.trust_store {
-        Some(store) => read_store(store, StoreRole::Trust)?
-            .anchors()
-            .cloned()
-            .collect(),
-        None => rustls_native_certs::load_native_certs().certs,
-    };
-    match certificates.is_empty() {
-        true => Err(TlsError::NoTrust),
-        false => Ok(certificates),
-    }
-}
-
-fn read_store(store: &Store, role: StoreRole) -> Result<KeyStore, TlsError> {
-    let password = store.password.as_ref().map(|password| password.reveal());
-    let key_password = store
-        .key_password
-        .as_ref()
-        .map(|password| password.reveal());
-    let read_file = |path: &str| {
-        let content = Disk.read_small(Path::new(path), STORE_MAX_BYTES);
-        content.map_err(|source| TlsError::Unreadable {
-            role,
-            path: path.to_owned(),
-            source,
-        })
-    };
-    let read_text = |key: Option<&str>, certificates: &str| match role {
-        StoreRole::Key => {
-            store::read_pem_key(key.unwrap_or(certificates), certificates, key_password)
-        }
-        StoreRole::Trust => store::read_pem_trust(certificates),
-    };
-    let (place, content) = match &store.source {
-        StoreSource::File { path, kind } => {
-            if !["JKS", "PKCS12"]
-                .iter()
-                .any(|known| kind.eq_ignore_ascii_case(known))
-            {
-                let source = StoreError::UnknownType;
-                return Err(TlsError::Store {
-                    role,
-                    place: format!("{path} of type {kind}"),
-                    source,
-                });
-            }
-            let file = read_file(path)?;
-            let content = store::read_binary(&file, password, key_password);
-            (format!("{path} of type {kind}"), content)
-        }
-        StoreSource::PemFile { path } => {
-            let file = read_file(path)?;
-            (
-                path.clone(),
-                read_text(None, &String::from_utf8_lossy(&file)),
-            )
-        }
-        StoreSource::PemText { key, certificates } => {
-            let key = key.as_ref().map(|key| key.reveal());
-            let option = match role {
-                StoreRole::Key => "of ssl.keystore.key and ssl.keystore.certificate.chain",
-                StoreRole::Trust => "of ssl.truststore.certificates",
-            };
-            (option.to_owned(), read_text(key, certificates.reveal()))
-        }
-    };
-    content.map_err(|source| TlsError::Store {
-        role,
-        place,
-        source,
-    })
-}
-
-/// Checks that each private key belongs to its certificate, and warns of certificates that are not
-/// valid now.
-fn certified_keys(
-    store: &KeyStore,
-    provider: &CryptoProvider,
-) -> Result<Vec<Arc<CertifiedKey>>, TlsError> {
-    if store.keys.is_empty() {
-        return Err(TlsError::NoKey);
-    }
-    store
-        .keys
-        .iter()
-        .map(|entry| certified_key(entry, provider).map(Arc::new))
-        .collect()
-}
-
-fn certified_key(entry: &KeyEntry, provider: &CryptoProvider) -> Result<CertifiedKey, TlsError> {
-    let alias = || entry.alias.clone();
-    let first = entry
-        .chain
-        .first()
-        .ok_or_else(|| TlsError::NoCertificate { alias: alias() })?;
-    let invalid = |_| TlsError::InvalidCertificate { alias: alias() };
-    let certificate = Certificate::parse(first).map_err(invalid)?;
-    let key = provider
-        .key_provider
-        .load_private_key(entry.key.clone_key());
-    let key = key.map_err(|source| TlsError::UnusableKey {
-        alias: alias(),
-        source,
-    })?;
-    if key
-        .public_key()
-        .is_some_and(|public| *public != *certificate.public_key)
-    {
-        return Err(TlsError::KeyMismatch { alias: alias() });
-    }
-    let now = clock::wall_ms() / 1000;
-    let (from, until) = certificate.valid_seconds;
-    if now < from || now > until {
-        let problem = if now < from {
-            "is not valid yet"
-        } else {
-            "has expired"
-        };
-        warn!(
-            alias = entry.alias,
-            "the certificate of the keystore {problem}: clients reject it"
-        );
-    }
-    Ok(CertifiedKey::new(entry.chain.clone(), key))
 }

@@ -2,7 +2,8 @@
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
-use super::contents::{KeyEntry, KeyStore, StoreError, TrustedCertificate};
+use super::asn1::{self, Reader};
+use super::contents::{KeyAccess, KeyEntry, KeyStore, StoreError, TrustedCertificate};
 use super::pbe::{self, Effort};
 use super::{jks, pem, pkcs12};
 
@@ -12,12 +13,11 @@ use super::{jks, pem, pkcs12};
 pub(super) fn read_binary(
     file: &[u8],
     password: Option<&str>,
-    key_password: Option<&str>,
+    keys: KeyAccess<'_>,
 ) -> Result<KeyStore, StoreError> {
-    let key_password = key_password.or(password);
     match file {
-        _ if jks::is_jks(file) => jks::read(file, password, key_password),
-        [super::asn1::SEQUENCE, ..] => pkcs12::read(file, password, key_password),
+        _ if jks::is_jks(file) => jks::read(file, password, keys),
+        [asn1::SEQUENCE, ..] => pkcs12::read(file, password, keys),
         _ if pem::is_pem(file) => Err(StoreError::IsPem),
         _ => Err(StoreError::UnknownFormat),
     }
@@ -78,12 +78,22 @@ fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, StoreError> 
         ["CERTIFICATE", "X509 CERTIFICATE", "TRUSTED CERTIFICATE"].contains(&block.label)
     };
     let blocks = pem_blocks(text)?.into_iter().filter(is_certificate);
-    let found: Vec<_> = blocks.map(|block| block.content.into()).collect();
+    let found: Vec<_> = blocks
+        .map(|block| first_value(block.content).into())
+        .collect();
     if found.is_empty() {
         Err(StoreError::NoCertificate)
     } else {
         Ok(found)
     }
+}
+
+/// Cuts what follows a certificate, such as OpenSSL's settings in a `TRUSTED CERTIFICATE`.
+fn first_value(mut content: Vec<u8>) -> Vec<u8> {
+    if let Ok(length) = Reader::new(&content).value().map(|it| it.encoding.len()) {
+        content.truncate(length);
+    }
+    content
 }
 
 /// The private key in a PEM block; `None` if the block contains something else.

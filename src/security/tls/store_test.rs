@@ -3,12 +3,36 @@
 
 use super::super::certificate::Certificate;
 use super::super::name::format_name;
+use super::super::testdata;
 use super::*;
+use crate::os::random::TestRng;
+use crate::security::fuzz;
 
 macro_rules! file {
     ($name:literal) => {
         &include_bytes!(concat!("testdata/", $name))[..]
     };
+}
+
+/// Reads a key store. Its keys have the password of the store unless they have their own.
+fn read_keys(
+    file: &[u8],
+    password: Option<&str>,
+    key_password: Option<&str>,
+) -> Result<KeyStore, StoreError> {
+    read_binary(
+        file,
+        password,
+        KeyAccess::Decrypt(key_password.or(password)),
+    )
+}
+
+fn read_trusted(
+    file: &[u8],
+    password: Option<&str>,
+) -> Result<Vec<CertificateDer<'static>>, StoreError> {
+    let trusted = read_binary(file, password, KeyAccess::Skip)?.trusted;
+    Ok(trusted.into_iter().map(|it| it.certificate).collect())
 }
 
 fn text(file: &[u8]) -> &str {
@@ -60,48 +84,63 @@ fn key_stores_of_java_and_openssl_contain_the_key_and_its_chain() {
         ),
         ("openssl-plain.p12", file!("openssl-plain.p12"), None),
     ] {
-        let store = read_binary(file, password, None).unwrap_or_else(|why| panic!("{name}: {why}"));
+        let store = read_keys(file, password, None).unwrap_or_else(|why| panic!("{name}: {why}"));
         assert_eq!(store.keys.len(), 1, "{name}");
         assert_eq!(store.keys[0].alias, "server", "{name}");
         assert_eq!(store.keys[0].chain, chain, "{name}");
         assert_eq!(private_scalar(&store), expected_key(), "{name}");
         assert!(store.trusted.is_empty(), "{name}");
         // A key store can also be a trust store for the certificates of its keys.
-        assert!(store.anchors().eq(&chain[..1]), "{name}");
+        assert_eq!(read_trusted(file, password).unwrap(), chain[..1], "{name}");
     }
 }
 
 #[test]
 fn a_key_can_have_a_password_of_its_own() {
     let file = file!("separate-key-password.jks");
-    let store = read_binary(file, Some("secret"), Some("keysecret")).unwrap();
+    let store = read_keys(file, Some("secret"), Some("keysecret")).unwrap();
     assert_eq!(private_scalar(&store), expected_key());
-    let refused = read_binary(file, Some("secret"), None).unwrap_err();
+    let refused = read_keys(file, Some("secret"), None).unwrap_err();
     assert_eq!(refused, StoreError::WrongKeyPassword);
-    let refused = read_binary(file!("java.p12"), Some("secret"), Some("keysecret")).unwrap_err();
+    let refused = read_keys(file!("java.p12"), Some("secret"), Some("keysecret")).unwrap_err();
     assert_eq!(refused, StoreError::WrongKeyPassword);
 }
 
 #[test]
 fn trust_stores_contain_their_certificates() {
-    let root = pem_certificate(file!("root.pem"));
+    let root = [pem_certificate(file!("root.pem"))];
     for (name, file) in [
         ("trust.jks", file!("trust.jks")),
         ("trust.p12", file!("trust.p12")),
         ("openssl-trust.p12", file!("openssl-trust.p12")),
     ] {
-        let store = read_binary(file, Some("secret"), None).unwrap();
-        assert!(store.anchors().eq([&root]), "{name}");
+        assert_eq!(read_trusted(file, Some("secret")).unwrap(), root, "{name}");
     }
     // Java does not encrypt the certificates of a JKS file.
-    assert!(
-        read_binary(file!("trust.jks"), None, None)
-            .unwrap()
-            .anchors()
-            .eq([&root])
-    );
-    let refused = read_binary(file!("trust.p12"), None, None).unwrap_err();
+    assert_eq!(read_trusted(file!("trust.jks"), None).unwrap(), root);
+    let refused = read_trusted(file!("trust.p12"), None).unwrap_err();
     assert_eq!(refused, StoreError::PasswordMissing);
+}
+
+#[test]
+fn the_settings_of_openssl_after_a_certificate_are_cut() {
+    let with_settings = testdata::file("root-with-settings.pem");
+    assert_eq!(
+        certificates(text(&with_settings)).unwrap(),
+        testdata::certificates("root")
+    );
+}
+
+#[test]
+fn a_chain_has_the_intermediate_that_signed_among_two_of_one_name() {
+    for (leaf, signer) in [("leaf", "mid"), ("under-old-mid", "old-mid")] {
+        for first in ["mid", "old-mid"] {
+            let file = testdata::file(&format!("{leaf}+{first}.p12"));
+            let store = read_keys(&file, Some("secret"), None).unwrap();
+            let expected = testdata::certificates(&format!("{leaf} {signer}"));
+            assert_eq!(store.keys[0].chain, expected, "{leaf}, {first} first");
+        }
+    }
 }
 
 #[test]
@@ -136,8 +175,8 @@ fn encrypted_keys_in_pem_files_are_decrypted() {
 fn unsupported_encryption_is_named() {
     let chain = text(file!("server.pem"));
     for (file, method) in [
-        (file!("key-md5-des.pem"), "1.2.840.113549.1.5.3"),
-        (file!("key-scrypt.pem"), "1.3.6.1.4.1.11591.4.11"),
+        (file!("key-md5-des.pem"), "PBE-MD5-DES"),
+        (file!("key-scrypt.pem"), "scrypt"),
         (file!("key-openssl.pem"), "of OpenSSL's own PEM format"),
     ] {
         let refused = read_pem_key(text(file), chain, Some("secret")).unwrap_err();
@@ -152,7 +191,7 @@ fn unsupported_encryption_is_named() {
 fn errors_say_what_is_wrong_with_a_store() {
     let key = text(file!("key.pem"));
     let chain = text(file!("server.pem"));
-    let binary = |file: &[u8]| read_binary(file, Some("wrong"), None).unwrap_err();
+    let binary = |file: &[u8]| read_keys(file, Some("wrong"), None).unwrap_err();
     for file in [
         file!("java.p12"),
         file!("java-legacy.p12"),
@@ -184,36 +223,14 @@ fn a_file_cannot_choose_how_long_reading_takes() {
     file.splice(at.., [4, 6, 1, 2, 3, 4, 5, 6, 2, 4, 0x40, 0, 0, 0]);
     assert_eq!(file.len(), end);
     assert_eq!(
-        read_binary(&file, Some("secret"), None).unwrap_err(),
+        read_keys(&file, Some("secret"), None).unwrap_err(),
         StoreError::TooExpensive
     );
 }
 
-/// Changes, removes and repeats bytes at random places. A small generator makes runs repeatable.
 fn mutations(file: &[u8], seed: u64) -> impl Iterator<Item = Vec<u8>> {
-    let mut state = seed;
-    let mut random = move |below: usize| {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        usize::try_from(state >> 33).unwrap() % below
-    };
-    std::iter::repeat_with(move || {
-        let mut mutated = file.to_vec();
-        for _ in 0..=random(3) {
-            let at = random(mutated.len());
-            match random(4) {
-                0 => mutated[at] = u8::try_from(random(256)).unwrap(),
-                1 => mutated[at] ^= 1 << random(8),
-                2 => mutated.truncate(at + 1),
-                _ => {
-                    let end = mutated.len().min(at + random(40));
-                    mutated.extend_from_within(at..end);
-                }
-            }
-        }
-        mutated
-    })
+    let mut rng = TestRng(seed);
+    std::iter::repeat_with(move || fuzz::mutate(&mut rng, file, &[[asn1::SEQUENCE, 0x80]]))
 }
 
 #[test]
@@ -230,8 +247,8 @@ fn damaged_files_are_refused_and_do_no_harm() {
     for file in binary {
         for mutated in mutations(file, SEED).take(400) {
             // Without a password the digest is not checked, so that the content is read as well.
-            let _ = read_binary(&mutated, None, Some("secret"));
-            let _ = read_binary(&mutated, Some("secret"), None);
+            let _ = read_keys(&mutated, None, Some("secret"));
+            let _ = read_keys(&mutated, Some("secret"), None);
         }
     }
     for mutated in mutations(file!("key-aes-256.pem"), SEED).take(400) {

@@ -4,11 +4,8 @@
 //! constraints to alternative names only. The crate `x509-cert` decodes these extensions. One that
 //! it cannot decode allows nothing.
 
-use std::fmt;
-use std::net::IpAddr;
-use std::sync::Arc;
+use std::ops::RangeInclusive;
 
-use rustls::{CertificateError, OtherError};
 use x509_cert::der::asn1::AnyRef;
 use x509_cert::der::oid::AssociatedOid;
 use x509_cert::der::{self, Decode};
@@ -16,73 +13,68 @@ use x509_cert::ext::pkix::constraints::name::GeneralSubtrees;
 use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{BasicConstraints, KeyUsage, NameConstraints};
 
-use super::certificate::{AlternativeName, Certificate};
+use super::asn1::{self, Malformed, Reader};
+use super::certificate::Certificate;
+use super::distrust::Distrust;
+use super::host;
 
-/// Why a certificate may not be used as a peer uses it.
-#[derive(Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Misuse {
-    #[error("its key usage lacks digitalSignature")]
-    NoDigitalSignature,
-    #[error("a signer in its chain is not a CA certificate: it lacks basicConstraints=CA:TRUE")]
-    SignerIsNoAuthority,
-    #[error("a signer in its chain has a key usage without keyCertSign")]
-    SignerLacksKeyCertSign,
-    #[error("its common name {0} violates the name constraints of a signer in its chain")]
-    NameIsNotPermitted(String),
-}
+/// The identifier 1.2.840.113549.1.1.1 of RSA keys, and the lengths of 2,048 to 8,192 bits.
+const RSA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 1];
+const RSA_MODULUS_BYTES: RangeInclusive<usize> = 256..=1024;
 
-// rustls prints the errors of verifiers with `Debug`.
-impl fmt::Debug for Misuse {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
+/// Checks the length of an RSA key. The signatures of other lengths would merely count as wrong.
+pub(super) fn check_key(certificate: &Certificate<'_>) -> Result<(), Distrust> {
+    match rsa_modulus_bytes(certificate) {
+        Ok(Some(length)) if !RSA_MODULUS_BYTES.contains(&length) => Err(Distrust::Key),
+        Ok(_) => Ok(()),
+        Err(Malformed) => Err(Distrust::Damaged),
     }
 }
 
-impl From<Misuse> for rustls::Error {
-    fn from(misuse: Misuse) -> Self {
-        CertificateError::Other(OtherError(Arc::new(misuse))).into()
+fn rsa_modulus_bytes(certificate: &Certificate<'_>) -> Result<Option<usize>, Malformed> {
+    let (algorithm, key) = certificate.public_key_parts()?;
+    if Reader::new(algorithm).oid()? != RSA {
+        return Ok(None);
     }
+    let modulus = Reader::new(key).sequence()?.expect(asn1::INTEGER)?.content;
+    Ok(Some(modulus.iter().skip_while(|it| **it == 0).count()))
 }
 
 /// Checks that the owner may sign a handshake, as all supported cipher suites require.
-pub(super) fn check_peer(peer: &Certificate<'_>) -> Result<(), Misuse> {
+pub(super) fn check_peer(peer: &Certificate<'_>) -> Result<(), Distrust> {
     match allows(peer, KeyUsage::digital_signature) {
         true => Ok(()),
-        false => Err(Misuse::NoDigitalSignature),
+        false => Err(Distrust::NoDigitalSignature),
     }
 }
 
 /// Checks that the owner may issue certificates, and one for the common name `host` if it is given.
-pub(super) fn check_signer(signer: &Certificate<'_>, host: Option<&str>) -> Result<(), Misuse> {
+pub(super) fn check_signer(signer: &Certificate<'_>, host: Option<&str>) -> Result<(), Distrust> {
     // Earlier versions cannot say whether they are authorities, so Java lets trusted ones sign.
     if signer.version >= 3 && !is_authority(signer).unwrap_or(false) {
-        return Err(Misuse::SignerIsNoAuthority);
+        return Err(Distrust::SignerIsNoAuthority);
     }
     if !allows(signer, KeyUsage::key_cert_sign) {
-        return Err(Misuse::SignerLacksKeyCertSign);
+        return Err(Distrust::SignerLacksKeyCertSign);
     }
+    check_key(signer)?;
     match host {
         Some(host) if !permits_host(signer, host).unwrap_or(false) => {
-            Err(Misuse::NameIsNotPermitted(host.to_owned()))
+            Err(Distrust::NameIsNotPermitted(host.to_owned()))
         }
         Some(_) | None => Ok(()),
     }
 }
 
-/// The common name, if it stands for a host because no alternative name does.
-pub(super) fn common_name_as_host<'a>(certificate: &Certificate<'a>) -> Option<&'a str> {
-    let names = certificate.alternative_names();
-    let has_host = names.iter().any(|it| it.kind == AlternativeName::DNS_NAME);
-    let name = certificate.common_name().filter(|_| !has_host);
-    name.filter(|name| name.parse::<IpAddr>().is_err())
-}
-
-/// Whether a name has the syntax of a host name, unlike `Jane Doe`.
-pub(super) fn is_host_name(name: &str) -> bool {
-    name.split('.').all(|label| {
-        label.starts_with(|c: char| c.is_ascii_alphanumeric())
-            && label.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
-    })
+/// The same for a signer that is not in the trust store, which must say that it is an authority.
+pub(super) fn check_intermediate(
+    signer: &Certificate<'_>,
+    host: Option<&str>,
+) -> Result<(), Distrust> {
+    match signer.version {
+        3 => check_signer(signer, host),
+        _ => Err(Distrust::SignerIsNoAuthority),
+    }
 }
 
 fn is_authority(certificate: &Certificate<'_>) -> der::Result<bool> {
@@ -124,7 +116,7 @@ fn domains(subtrees: Option<GeneralSubtrees>) -> Vec<String> {
     domains.collect()
 }
 
-/// Whether all hosts that a name stands for are permitted. Its first label can be a star.
+/// Whether all hosts that a name stands for are permitted. Its first label can have stars.
 fn is_within_constraints(name: &str, permitted: &[String], excluded: &[String]) -> bool {
     let name = name.to_ascii_lowercase();
     let is_in = |domain: &String| match name.strip_suffix(domain) {
@@ -132,14 +124,10 @@ fn is_within_constraints(name: &str, permitted: &[String], excluded: &[String]) 
         Some(labels) => labels.is_empty() || labels.ends_with('.'),
         None => false,
     };
-    let is_covered_by_star = |host: &String| {
-        let parent = host.split_once('.').map(|(_, parent)| parent);
-        parent.is_some() && name.strip_prefix("*.") == parent
-    };
     (permitted.is_empty() || permitted.iter().any(is_in))
         && !excluded
             .iter()
-            .any(|it| is_in(it) || is_covered_by_star(it))
+            .any(|it| is_in(it) || host::matches(&name, it))
 }
 
 /// The encoded value of an extension. Other extensions are not decoded, since the crate refuses some
@@ -178,6 +166,8 @@ mod tests {
         assert!(is_permitted("b1.kafka.test", "b0.kafka.test"));
         assert!(is_permitted("*.team.test", "b0.kafka.test"));
         assert!(!is_permitted("*.kafka.test", "b0.kafka.test"));
+        assert!(!is_permitted("b*.kafka.test", "b0.kafka.test"));
+        assert!(is_permitted("c*.kafka.test", "b0.kafka.test"));
         assert!(!is_permitted("localhost", ""));
     }
 }

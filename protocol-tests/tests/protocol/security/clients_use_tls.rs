@@ -101,7 +101,10 @@ fn the_built_in_tools_connect_with_a_properties_file() {
     assert_eq!(listed.text(), "t\n");
     let refused = topics("anonymous.properties", &["--list"]).all_text();
     assert!(refused.contains("SSL handshake failed"), "{refused}");
-    assert!(refused.contains("CertificateRequired"), "{refused}");
+    assert!(
+        refused.contains("the server demands a certificate"),
+        "{refused}"
+    );
 }
 
 #[test]

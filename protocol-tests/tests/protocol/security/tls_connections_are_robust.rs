@@ -55,6 +55,7 @@ fn every_modern_client_gets_the_certificate() {
         // The host name that a client sends is ignored.
         ("-noservername", "Verification: OK"),
         ("-servername other.example", "Verification: OK"),
+        ("-servername 127.0.0.1", "Verification: OK"),
         (
             "-servername localhost -verify_hostname localhost",
             "Verified peername: localhost",
@@ -123,6 +124,15 @@ fn each_failure_is_logged_with_its_cause() {
         (
             "-tls1_2 -cipher AES128-SHA",
             "have no TLS cipher suite in common",
+        ),
+        (
+            "-tls1_2 -cipher ECDHE-ECDSA-AES128-SHA256",
+            "enable one with ECDHE and AES-GCM or ChaCha20",
+        ),
+        ("-groups P-521", "with X25519, P-256 or P-384"),
+        (
+            "-servername kafka.1",
+            "a server name (SNI) that is no valid",
         ),
         (
             "-tls1_1 -cipher ALL@SECLEVEL=0",

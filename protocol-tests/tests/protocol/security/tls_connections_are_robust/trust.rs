@@ -9,6 +9,7 @@ use protocol_tests::certificates::{self, NewCertificate};
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::process::{Output, run};
+use protocol_tests::wait::wait_until;
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 use tempfile::TempDir;
 
@@ -158,8 +159,13 @@ fn an_owner_may_renew_a_trusted_certificate_but_gains_no_name() {
         all.add(name, None, HOST);
     }
     all.check_client(&["app+renewed"], &["app"], Ok(()));
-    all.check_server(&["app+renewed"], &["app"], Err("NotValidForName"));
-    all.check_client(&["admin"], &["app"], Err("not signed by an authority"));
+    all.check_server(
+        &["app+renewed"],
+        &["app"],
+        Err("is not issued for localhost but for app.test"),
+    );
+    // The server does not name this issuer, so the client keeps the certificate to itself.
+    all.check_client(&["admin"], &["app"], Err("the client sent no certificate"));
     all.add("app+another-key", None, HOST);
     let refused = Err("not signed by an authority");
     all.check_client(&["app+another-key"], &["app"], refused);
@@ -250,4 +256,60 @@ fn a_trusted_client_cannot_issue_the_certificate_of_a_node() {
         let process = cluster.node(other).process();
         process.wait_for_line(0, is_refusal, LIMIT);
     }
+}
+
+#[test]
+fn a_voter_whose_certificate_is_only_for_servers_does_not_start() {
+    skip_unless_barnabas!();
+    let all = Certificates::new();
+    all.add(
+        "node",
+        Some("ca"),
+        &format!("{HOST}\nextendedKeyUsage=serverAuth"),
+    );
+    let mut cluster = Cluster::prepare(&[(BrokerKind::Barnabas, Roles::Both); 2], &[]);
+    cluster.use_tls_between_nodes();
+    for (name, value) in all.options(&["node"], &["ca"]) {
+        cluster.node_mut(1).set_option(name, &value);
+    }
+    cluster.launch(&[1]);
+    let is_cause = |line: &str| {
+        line.contains("listener CONTROLLER cannot use TLS") && line.contains("without clientAuth")
+    };
+    cluster.node(1).process().wait_for_line(0, is_cause, LIMIT);
+}
+
+#[test]
+fn a_new_authority_between_brokers_must_be_trusted_before_it_is_used() {
+    let all = Certificates::new();
+    all.add("new-ca", None, AUTHORITY);
+    all.add("server+new", Some("new-ca"), HOST);
+    let mut cluster = Cluster::prepare(&[(BrokerKind::from_env(), Roles::Both); 2], &[]);
+    cluster.use_tls_between_nodes();
+    for id in [1, 2] {
+        for (name, value) in all.options(&["server"], &["ca"]) {
+            cluster.node_mut(id).set_option(name, &value);
+        }
+    }
+    cluster.start_nodes(&[1, 2]);
+    let new = all.options(&["server+new"], &["ca", "new-ca"]);
+    let change = |(name, value): &(&str, String)| {
+        let mut tool = Command::new(binary());
+        tool.args(["configs", "--alter", "--entity-type", "brokers"]);
+        tool.args(["--entity-name", "1", "--add-config"]);
+        tool.arg(format!("listener.name.ssl.{name}={value}"));
+        tool.args(["--bootstrap-server", &cluster.node(1).bootstrap()]);
+        run("configs", &mut tool, b"", LIMIT)
+    };
+    let (keys, trust) = (&new[1], &new[3]);
+    let refused = change(keys).all_text();
+    let cause = "Validation of dynamic config update of SSLFactory failed: \
+                 javax.net.ssl.SSLHandshakeException";
+    assert!(refused.contains(cause), "{refused}");
+
+    change(trust).expect_success();
+    // The broker responds before it uses the new trust store.
+    wait_until("the key store is accepted", || {
+        change(keys).status.success()
+    });
 }

@@ -1,0 +1,83 @@
+//! Reads the key store or trust store that options name: a file, or text in the options themselves.
+
+use std::path::Path;
+
+use super::contents::{KeyAccess, KeyStore, StoreError};
+use super::error::{StoreRole, TlsError};
+use super::store;
+use crate::config::tls::{Store, StoreSource};
+use crate::os::disk::{Disk, FileVersion};
+
+/// The largest file that is read as a key store or trust store. The certificates that a system trusts
+/// take less than 1 MiB.
+const STORE_MAX_BYTES: u64 = 16 << 20;
+
+/// The version of the file of a store. Text and a missing file have none.
+pub(super) fn file_version(store: Option<&Store>) -> Option<FileVersion> {
+    Disk.file_version(Path::new(store?.source.path()?)).ok()
+}
+
+/// Reads a store, which waits for the disk.
+pub(super) fn read(store: &Store, role: StoreRole) -> Result<KeyStore, TlsError> {
+    let password = store.password.as_ref().map(|password| password.reveal());
+    let key_password = store
+        .key_password
+        .as_ref()
+        .map(|password| password.reveal());
+    let read_file = |path: &str| {
+        let content = Disk.read_small(Path::new(path), STORE_MAX_BYTES);
+        content.map_err(|source| TlsError::Unreadable {
+            role,
+            path: path.to_owned(),
+            source,
+        })
+    };
+    let read_text = |key: Option<&str>, certificates: &str| match role {
+        StoreRole::Key => {
+            store::read_pem_key(key.unwrap_or(certificates), certificates, key_password)
+        }
+        StoreRole::Trust => store::read_pem_trust(certificates),
+    };
+    let (place, content) = match &store.source {
+        StoreSource::File { path, kind } => {
+            if !["JKS", "PKCS12"]
+                .iter()
+                .any(|known| kind.eq_ignore_ascii_case(known))
+            {
+                let source = StoreError::UnknownType;
+                return Err(TlsError::Store {
+                    role,
+                    place: format!("{path} of type {kind}"),
+                    source,
+                });
+            }
+            let file = read_file(path)?;
+            let keys = match role {
+                StoreRole::Key => KeyAccess::Decrypt(key_password.or(password)),
+                StoreRole::Trust => KeyAccess::Skip,
+            };
+            let content = store::read_binary(&file, password, keys);
+            (format!("{path} of type {kind}"), content)
+        }
+        StoreSource::PemFile { path } => {
+            let file = read_file(path)?;
+            (
+                path.clone(),
+                read_text(None, &String::from_utf8_lossy(&file)),
+            )
+        }
+        StoreSource::PemText { key, certificates } => {
+            let key = key.as_ref().map(|key| key.reveal());
+            let option = match role {
+                StoreRole::Key => "of ssl.keystore.key and ssl.keystore.certificate.chain",
+                StoreRole::Trust => "of ssl.truststore.certificates",
+            };
+            (option.to_owned(), read_text(key, certificates.reveal()))
+        }
+    };
+    content.map_err(|source| TlsError::Store {
+        role,
+        place,
+        source,
+    })
+}
