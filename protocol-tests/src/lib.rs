@@ -6,6 +6,7 @@
 //!
 //! Tests wait for a log line, an exit, a response or a condition ([`wait`]), up to a time limit.
 
+pub mod acls;
 pub mod bench;
 pub mod broker;
 pub mod built_in_tools;

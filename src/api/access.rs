@@ -5,40 +5,57 @@
 //! |---|---|
 //! | something that it names | the authorization error of the resource |
 //! | something that it does not name, such as one of all topics | the response omits it |
+//!
+//! Decisions use the ACLs in the metadata image of the request. As in Kafka, a denial is logged if
+//! the request fails because of it, and not if it only shortens a list or has an alternative.
 
 use kafka_protocol::messages::GroupId;
 
 use super::context::NodeContext;
 use crate::coordinator::group::requests::TopicFilter;
 use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{Operation, Resource};
-use crate::security::authorizer::Authorizer;
-use crate::security::session::Session;
+use crate::security::acl::{AclIndex, Operation, Requester, Resource};
+use crate::security::authorizer::{Action, Denial};
+use crate::security::session::{ListenerKind, Session};
 
 /// The field for authorized operations if the client did not request them.
 const OPERATIONS_OMITTED: i32 = i32::MIN;
 
+/// The error until the ACLs are loaded (AuthorizerNotReadyException). Kafka's brokers try again after
+/// this one, while an authorization error ends them.
+const NOT_LOADED: ErrorCode = ErrorCode::UnknownServerError;
+const NOT_LOADED_MESSAGE: &str =
+    "This controller has not loaded the ACLs yet, and serves only the principals in super.users.";
+
 impl NodeContext {
-    /// Whether the client may execute an operation. Without an authorizer it may execute all.
+    /// Whether the client may execute an operation. Without an authorizer it may execute all. A
+    /// denial is logged.
     pub(super) fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        let authorizer = self.node.authorizer.as_deref();
-        authorizer.is_none_or(|it| is_allowed(it, &self.session, operation, resource))
+        self.decide_and_log(operation, resource).is_ok()
     }
 
-    /// Whether the client may know that a resource exists.
+    /// Like [`Self::may`], without a log line.
+    pub(super) fn may_quietly(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        self.node.authorizer.as_deref().is_none_or(|authorizer| {
+            let action = action(&self.session, operation, resource);
+            authorizer.decide(self.loaded_acls(), action).is_ok()
+        })
+    }
+
+    /// Whether a list that the client requests may contain a resource.
     pub(super) fn visible(&self, resource: Resource<'_>) -> bool {
-        self.may(Operation::Describe, resource)
+        self.may_quietly(Operation::Describe, resource)
     }
 
-    /// Selects the topics that the client may see, also after this request.
+    /// Selects the topics that the client of a broker may see, also after this request.
     pub(super) fn visible_topics(&self) -> TopicFilter {
         let Some(authorizer) = self.node.authorizer.clone() else {
             return TopicFilter::default();
         };
-        let session = self.session.clone();
+        let (session, image) = (self.session.clone(), self.metadata.image.clone());
         TopicFilter::new(move |topic| {
-            let topic = Resource::Topic(topic);
-            is_allowed(&*authorizer, &session, Operation::Describe, topic)
+            let action = action(&session, Operation::Describe, Resource::Topic(topic));
+            authorizer.decide(Some(&image.acls), action).is_ok()
         })
     }
 
@@ -48,20 +65,39 @@ impl NodeContext {
         operation: Operation,
         resource: Resource<'_>,
     ) -> Result<(), ErrorCode> {
-        match self.may(operation, resource) {
-            true => Ok(()),
-            false => Err(resource.authorization_error()),
-        }
+        let decision = self.decide_and_log(operation, resource);
+        decision.map_err(|denial| match denial {
+            Denial::NotLoaded => NOT_LOADED,
+            Denial::Denied | Denial::NotAllowed => resource.authorization_error(),
+        })
     }
 
     /// Refuses the whole request if the client may not execute an operation on the cluster
     /// (AuthHelper.authorizeClusterOperation). Kafka's message also lists the request's fields.
     pub(super) fn authorize_on_cluster(&self, operation: Operation) -> Result<(), Refusal> {
-        self.authorize(operation, Resource::Cluster)
-            .map_err(|code| {
-                let message = format!("Request needs {} permission.", operation.name());
-                Refusal::new(code, message)
-            })
+        let authorized = self.authorize(operation, Resource::Cluster);
+        authorized.map_err(|code| {
+            if code == NOT_LOADED {
+                return Refusal::new(code, NOT_LOADED_MESSAGE);
+            }
+            let message = format!("Request needs {} permission.", operation.code());
+            Refusal::new(code, message)
+        })
+    }
+
+    /// Whether the client may execute an operation on the cluster, and so on all topics. Refuses the
+    /// whole request if that cannot be decided yet.
+    pub(super) fn may_on_all_topics(&self, operation: Operation) -> Result<bool, Refusal> {
+        self.require_acls(operation)?;
+        Ok(self.may_quietly(operation, Resource::Cluster))
+    }
+
+    /// Refuses the whole request of anyone but a super user until the ACLs are loaded.
+    pub(super) fn require_acls(&self, operation: Operation) -> Result<(), Refusal> {
+        match self.loaded_acls() {
+            Some(_) => Ok(()),
+            None => self.authorize_on_cluster(operation),
+        }
     }
 
     /// Separates the groups on which the client may execute an operation from all others.
@@ -83,7 +119,7 @@ impl NodeContext {
     /// The operations that the client may execute on a resource, as a bit field.
     pub(super) fn authorized_operations(&self, resource: Resource<'_>) -> i32 {
         let operations = resource.operations().iter();
-        let allowed = operations.filter(|operation| self.may(**operation, resource));
+        let allowed = operations.filter(|operation| self.may_quietly(**operation, resource));
         allowed.fold(0, |bits, operation| bits | operation.bit())
     }
 
@@ -98,19 +134,39 @@ impl NodeContext {
     /// The operations that the client may execute on the cluster, if it requested them. They are
     /// themselves visible only to clients that may describe the cluster.
     pub(super) fn cluster_operations_if(&self, requested: bool) -> i32 {
-        match requested && !self.visible(Resource::Cluster) {
+        match requested && !self.may(Operation::Describe, Resource::Cluster) {
             true => 0,
             false => self.operations_if(requested, Resource::Cluster),
         }
     }
+
+    fn decide_and_log(&self, operation: Operation, resource: Resource<'_>) -> Result<(), Denial> {
+        let Some(authorizer) = &self.node.authorizer else {
+            return Ok(());
+        };
+        let action = action(&self.session, operation, resource);
+        let decision = authorizer.decide(self.loaded_acls(), action);
+        authorizer.log(action, self.api_name, decision);
+        decision
+    }
+
+    /// The ACLs, unless they may lack some that were committed before this process started. A broker
+    /// opens its listeners only after it has read its own registration.
+    fn loaded_acls(&self) -> Option<&AclIndex> {
+        let is_loaded = self.session.kind == ListenerKind::Broker
+            || self.node.quorum.is_caught_up(&self.metadata);
+        is_loaded.then_some(&self.metadata.image.acls)
+    }
 }
 
-fn is_allowed(
-    authorizer: &dyn Authorizer,
-    session: &Session,
-    operation: Operation,
-    resource: Resource<'_>,
-) -> bool {
-    let host = session.peer.ip().to_canonical();
-    authorizer.allows(&session.principal, host, operation, resource)
+fn action<'a>(session: &'a Session, operation: Operation, resource: Resource<'a>) -> Action<'a> {
+    let requester = Requester {
+        principal: &session.principal,
+        host: session.peer.ip().to_canonical(),
+    };
+    Action {
+        requester,
+        operation,
+        resource,
+    }
 }

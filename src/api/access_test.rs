@@ -1,6 +1,6 @@
-//! Every handler asks what the client may do, and refuses it as Kafka does.
+//! Every handler needs exactly the permissions of Kafka's, and refuses requests as Kafka does.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -41,7 +41,6 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, HeaderVersion, Request, StrBytes};
-use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::context::{BrokerServices, NodeServices};
@@ -72,7 +71,7 @@ use crate::protocol::error::ErrorCode::{
 };
 use crate::protocol::voter::VoterMessageRequest;
 use crate::quorum::{self, PublishedImage, Quorum};
-use crate::security::acl::{Operation, Resource};
+use crate::security::acl::{Acl, AclIndex, CLUSTER_NAME, Operation};
 use crate::security::authorizer::Authorizer;
 use crate::security::principal::Principal;
 use crate::security::quota::clients::ClientRates;
@@ -90,45 +89,32 @@ const ASK_NOTHING: &[(&str, &str)] = &[
     ("ExpireDelegationTokenRequest", "a token names its renewers"),
 ];
 
-/// An authorizer that allows only what it lists, and notes what it is asked.
-#[derive(Default)]
-struct Rules {
-    allowed: Vec<&'static str>,
-    asked: Mutex<Vec<String>>,
+/// The ACL for a permission of the client, such as `READ topic t` or `ALTER cluster`.
+fn acl(permission: &str, text: &str) -> Acl {
+    let (operation, resource) = text.split_once(' ').unwrap();
+    let (kind, name) = resource
+        .rsplit_once(' ')
+        .unwrap_or((resource, CLUSTER_NAME));
+    let kind = kind.replace(' ', "_").to_uppercase();
+    Acl::parse(&format!(
+        "{permission} User:ANONYMOUS 127.0.0.1 {operation} {kind} LITERAL {name}"
+    ))
 }
 
-impl Authorizer for Rules {
-    fn allows(
-        &self,
-        principal: &Principal,
-        host: IpAddr,
-        operation: Operation,
-        resource: Resource<'_>,
-    ) -> bool {
-        assert_eq!(principal, &Principal::ANONYMOUS);
-        assert_eq!(host, Ipv4Addr::LOCALHOST);
-        let resource = match resource {
-            Resource::Topic(name) => format!("topic {name}"),
-            Resource::AnyTopic => "any topic".into(),
-            Resource::Group(id) => format!("group {id}"),
-            Resource::Cluster => "cluster".into(),
-            Resource::TransactionalId(id) => format!("transactional id {id}"),
-            Resource::DelegationToken(id) => format!("delegation token {id}"),
-            Resource::User(principal) => format!("user {principal}"),
-        };
-        let question = format!("{} {resource}", operation.name());
-        let is_allowed = self.allowed.contains(&&*question);
-        let mut asked = self.asked.lock();
-        if !asked.contains(&question) {
-            asked.push(question);
-        }
-        is_allowed
-    }
-}
+/// The ACLs that allow all operations on all resources.
+const EVERYTHING: &[&str] = &[
+    "ALL topic *",
+    "ALL group *",
+    "ALL cluster",
+    "ALL transactional id *",
+    "ALL delegation token *",
+    "ALL user *",
+];
 
-/// A broker with the topics `t` and `u` and the delegation token `k` of another user, and its controller.
+/// A broker with the topics `t` and `u`, the group `g`, the transactional id `x` and the delegation
+/// token `k` of another user, and its controller.
 struct TestBroker {
-    rules: Arc<Rules>,
+    metadata: watch::Sender<PublishedImage>,
     dispatcher: ApiDispatcher,
     session: Arc<Session>,
     controller: ApiDispatcher,
@@ -138,14 +124,15 @@ struct TestBroker {
 impl TestBroker {
     /// Starts a broker whose clients may do only what `allowed` lists.
     async fn new(allowed: &[&'static str]) -> Self {
-        let rules = Arc::new(Rules {
-            allowed: allowed.to_vec(),
-            asked: Mutex::default(),
-        });
-        Self::with(Some(rules), Vec::new()).await
+        let broker = Self::with(Some(Arc::default()), Vec::new()).await;
+        broker.set_acls(EVERYTHING, &[]);
+        let committed = broker.send(&offset_commit()).await;
+        assert_eq!(committed.topics[0].partitions[0].error_code, 0);
+        broker.set_acls(allowed, &[]);
+        broker
     }
 
-    async fn with(rules: Option<Arc<Rules>>, quotas: Vec<Record>) -> Self {
+    async fn with(authorizer: Option<Arc<Authorizer>>, quotas: Vec<Record>) -> Self {
         let mut node = TestGroupNode::start(&[("delegation.token.secret.key", "secret")]);
         let level = FeatureLevelRecord {
             name: GROUP_VERSION.into(),
@@ -172,10 +159,10 @@ impl TestBroker {
             unused_id: Some(crate::base::ProducerId(7)),
         };
         transactions.send("x", init).await.unwrap().unwrap();
-        let published = PublishedImage {
+        let metadata = watch::Sender::new(PublishedImage {
             image,
             end_offset: i64::MAX,
-        };
+        });
         let dir = TempDir::new();
         let settings =
             quorum::Settings::single_voter(NODE_ID, DirectoryId(Uuid::ONE), dir.path().into());
@@ -190,10 +177,10 @@ impl TestBroker {
             options: node.options.clone(),
             tls: Default::default(),
             listeners_without_host: Vec::new(),
-            metadata: watch::channel(published).1,
+            metadata: metadata.subscribe(),
             quorum: quorum.clone(),
             shutdown: Tasks::new(),
-            authorizer: rules.clone().map(|rules| rules as Arc<dyn Authorizer>),
+            authorizer,
             client_rates: ClientRates::new(node.options.startup_config()),
         });
         let controller = Arc::new(ControllerServices {
@@ -224,7 +211,7 @@ impl TestBroker {
         };
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 9092));
         Self {
-            rules: rules.unwrap_or_default(),
+            metadata,
             dispatcher: ApiDispatcher::Broker(Arc::new(services)),
             controller: ApiDispatcher::Controller(controller),
             session: Arc::new(Session {
@@ -262,6 +249,10 @@ impl TestBroker {
             Some(_) => &self.dispatcher,
             None => &self.controller,
         };
+        self.call_on(dispatcher, frame).await
+    }
+
+    async fn call_on(&self, dispatcher: &ApiDispatcher, frame: Bytes) -> Option<Bytes> {
         let chunks = match dispatcher.call(&self.session, frame).await {
             Ok(EncodedReply::Now(chunks)) => chunks,
             Ok(EncodedReply::Pending { response, .. }) => response.await.ok()?,
@@ -277,9 +268,27 @@ impl TestBroker {
         Some(frame.freeze())
     }
 
-    /// What handlers have asked since the last call of this function.
-    fn take_questions(&self) -> Vec<String> {
-        std::mem::take(&mut self.rules.asked.lock())
+    /// Replaces all ACLs.
+    fn set_acls(&self, allowed: &[&str], denied: &[&str]) {
+        let allowed = allowed.iter().map(|text| acl("ALLOW", text));
+        let denied = denied.iter().map(|text| acl("DENY", text));
+        let mut acls = AclIndex::default();
+        for (number, acl) in (0u128..).zip(allowed.chain(denied)) {
+            acls.insert(Uuid(number.to_be_bytes()), acl);
+        }
+        let replace = |it: &mut PublishedImage| Arc::make_mut(&mut it.image).acls = acls;
+        self.metadata.send_modify(replace);
+    }
+
+    /// Sends the request of a case, and returns the response as text.
+    async fn respond_to(&self, case: &Case) -> String {
+        let api = find_api(APIS, case.key).unwrap();
+        let dispatcher = match api.handlers.broker.is_none() || case.is_for_controller {
+            true => &self.controller,
+            false => &self.dispatcher,
+        };
+        let response = self.call_on(dispatcher, (case.frame)()).await;
+        (case.format_response)(response.expect("a response"), api.max)
     }
 }
 
@@ -344,16 +353,18 @@ struct Case {
     frame: fn() -> Bytes,
     /// Decodes a response of a version and formats it with its field names.
     format_response: fn(Bytes, i16) -> String,
-    /// What the handler asks if everything is refused, in this order.
-    asked: &'static [&'static str],
-    refused_with: &'static [ErrorCode],
-    /// Permissions that suffice for the request.
+    is_for_controller: bool,
+    /// The permissions that the request needs together.
     needed: &'static [&'static str],
+    /// The errors for a client without any permission; none if the response only omits something.
+    refused_with: &'static [ErrorCode],
+    /// Permissions that each suffice as well.
+    alternatives: &'static [&'static str],
 }
 
 macro_rules! cases {
     ($($request:ident: $create:expr;
-       [$($asked:literal),+] => [$($code:ident),*] $(needs [$($needed:literal),+])?;)+) => {
+       [$($needed:literal),+] => [$($code:ident),*] $(or [$($other:literal),+])?;)+) => {
         [$(Case {
             key: <$request as Request>::KEY,
             frame: || {
@@ -363,19 +374,11 @@ macro_rules! cases {
             format_response: |frame, version| {
                 format!("{:?}", decode_response::<$request>(frame, version))
             },
-            asked: &[$($asked),+],
+            is_for_controller: false,
+            needed: &[$($needed),+],
             refused_with: &[$($code),*],
-            needed: needed!([$($asked),+] $([$($needed),+])?),
+            alternatives: &[$($($other),+)?],
         }),+]
-    };
-}
-
-macro_rules! needed {
-    ([$first:literal $(, $other:literal)*]) => {
-        &[$first]
-    };
-    ([$($asked:literal),+] [$($needed:literal),+]) => {
-        &[$($needed),+]
     };
 }
 
@@ -400,7 +403,27 @@ fn group() -> GroupId {
     GroupId(text("g"))
 }
 
+fn offset_commit() -> OffsetCommitRequest {
+    let committed = OffsetCommitRequestTopic::default()
+        .with_name(topic())
+        .with_partitions(vec![OffsetCommitRequestPartition::default()]);
+    OffsetCommitRequest::default()
+        .with_group_id(group())
+        .with_topics(vec![committed])
+}
+
+fn describe_acls() -> DescribeAclsRequest {
+    DescribeAclsRequest::default()
+        .with_resource_type_filter(1)
+        .with_pattern_type_filter(1)
+        .with_operation(1)
+        .with_permission_type(1)
+}
+
 const TOPIC_TYPE: i8 = 2;
+const BROKER_TYPE: i8 = 4;
+const LOGGER_TYPE: i8 = 8;
+const GROUP_TYPE: i8 = 32;
 
 fn cases() -> impl IntoIterator<Item = Case> {
     cases! {
@@ -424,21 +447,15 @@ fn cases() -> impl IntoIterator<Item = Case> {
         MetadataRequest: MetadataRequest::default()
             .with_topics(Some(vec![MetadataRequestTopic::default().with_name(Some(topic()))]));
             ["DESCRIBE topic t"] => [TopicAuthorizationFailed];
-        OffsetCommitRequest: OffsetCommitRequest::default()
-            .with_group_id(group())
-            .with_topics(vec![OffsetCommitRequestTopic::default()
-                .with_name(topic())
-                .with_partitions(vec![OffsetCommitRequestPartition::default()])]);
-            ["READ group g"] => [GroupAuthorizationFailed]
-            needs ["READ group g", "READ topic t"];
+        OffsetCommitRequest: offset_commit();
+            ["READ group g", "READ topic t"] => [GroupAuthorizationFailed];
         OffsetFetchRequest: OffsetFetchRequest::default()
             .with_groups(vec![OffsetFetchRequestGroup::default()
                 .with_group_id(group())
                 .with_topics(Some(vec![OffsetFetchRequestTopics::default()
                     .with_name(topic())
                     .with_partition_indexes(vec![0])]))]);
-            ["DESCRIBE group g"] => [GroupAuthorizationFailed]
-            needs ["DESCRIBE group g", "DESCRIBE topic t"];
+            ["DESCRIBE group g", "DESCRIBE topic t"] => [GroupAuthorizationFailed];
         FindCoordinatorRequest: FindCoordinatorRequest::default()
             .with_coordinator_keys(vec![text("g")]);
             ["DESCRIBE group g"] => [GroupAuthorizationFailed];
@@ -456,34 +473,42 @@ fn cases() -> impl IntoIterator<Item = Case> {
         DescribeGroupsRequest: DescribeGroupsRequest::default().with_groups(vec![group()]);
             ["DESCRIBE group g"] => [GroupAuthorizationFailed];
         ListGroupsRequest: ListGroupsRequest::default();
-            ["DESCRIBE cluster"] => [];
+            ["DESCRIBE group g"] => [] or ["DESCRIBE cluster"];
         CreateTopicsRequest: CreateTopicsRequest::default()
             .with_timeout_ms(1)
             .with_topics(vec![CreatableTopic::default().with_name(TopicName(text("new")))]);
-            ["CREATE cluster", "CREATE topic new"] => [TopicAuthorizationFailed];
+            ["CREATE topic new"] => [TopicAuthorizationFailed] or ["CREATE cluster"];
         DeleteTopicsRequest: DeleteTopicsRequest::default()
             .with_timeout_ms(1)
             .with_topics(vec![DeleteTopicState::default().with_name(Some(topic()))]);
-            ["DELETE cluster", "DESCRIBE topic t", "DELETE topic t"] => [TopicAuthorizationFailed];
+            ["DELETE topic t"] => [TopicAuthorizationFailed] or ["DELETE cluster"];
         DeleteRecordsRequest: DeleteRecordsRequest::default()
             .with_topics(vec![DeleteRecordsTopic::default()
                 .with_name(topic())
                 .with_partitions(vec![DeleteRecordsPartition::default()])]);
             ["DELETE topic t"] => [TopicAuthorizationFailed];
         InitProducerIdRequest: InitProducerIdRequest::default().with_transactional_id(None);
-            ["IDEMPOTENT_WRITE cluster", "WRITE any topic"] => [ClusterAuthorizationFailed];
+            ["IDEMPOTENT_WRITE cluster"] => [ClusterAuthorizationFailed] or ["WRITE topic *"];
         OffsetForLeaderEpochRequest: OffsetForLeaderEpochRequest::default()
             .with_topics(vec![OffsetForLeaderTopic::default()
                 .with_topic(topic())
                 .with_partitions(vec![OffsetForLeaderPartition::default()])]);
-            ["CLUSTER_ACTION cluster", "DESCRIBE topic t"] => [TopicAuthorizationFailed];
-        DescribeAclsRequest: DescribeAclsRequest::default();
+            ["DESCRIBE topic t"] => [TopicAuthorizationFailed] or ["CLUSTER_ACTION cluster"];
+        DescribeAclsRequest: describe_acls();
             ["DESCRIBE cluster"] => [ClusterAuthorizationFailed];
         CreateAclsRequest: CreateAclsRequest::default()
-            .with_creations(vec![AclCreation::default()]);
+            .with_creations(vec![AclCreation::default()
+                .with_resource_type(TOPIC_TYPE)
+                .with_resource_pattern_type(3)
+                .with_operation(3)
+                .with_permission_type(3)]);
             ["ALTER cluster"] => [ClusterAuthorizationFailed];
         DeleteAclsRequest: DeleteAclsRequest::default()
-            .with_filters(vec![DeleteAclsFilter::default()]);
+            .with_filters(vec![DeleteAclsFilter::default()
+                .with_resource_type_filter(1)
+                .with_pattern_type_filter(1)
+                .with_operation(1)
+                .with_permission_type(1)]);
             ["ALTER cluster"] => [ClusterAuthorizationFailed];
         DescribeConfigsRequest: DescribeConfigsRequest::default()
             .with_resources(vec![DescribeConfigsResource::default()
@@ -512,7 +537,7 @@ fn cases() -> impl IntoIterator<Item = Case> {
             .with_owner_principal_name(Some(text("bob")));
             ["CREATE_TOKENS user User:bob"] => [DelegationTokenAuthorizationFailed];
         DescribeDelegationTokenRequest: DescribeDelegationTokenRequest::default().with_owners(None);
-            ["DESCRIBE delegation token k", "DESCRIBE_TOKENS user User:bob"] => [];
+            ["DESCRIBE delegation token k"] => [] or ["DESCRIBE_TOKENS user User:bob"];
         DeleteGroupsRequest: DeleteGroupsRequest::default().with_groups_names(vec![group()]);
             ["DELETE group g"] => [GroupAuthorizationFailed];
         ElectLeadersRequest: ElectLeadersRequest::default().with_timeout_ms(1);
@@ -535,8 +560,7 @@ fn cases() -> impl IntoIterator<Item = Case> {
             .with_topics(vec![OffsetDeleteRequestTopic::default()
                 .with_name(topic())
                 .with_partitions(vec![OffsetDeleteRequestPartition::default()])]);
-            ["DELETE group g"] => [GroupAuthorizationFailed]
-            needs ["DELETE group g", "READ topic t"];
+            ["DELETE group g", "READ topic t"] => [GroupAuthorizationFailed];
         DescribeClientQuotasRequest: DescribeClientQuotasRequest::default();
             ["DESCRIBE_CONFIGS cluster"] => [ClusterAuthorizationFailed];
         AlterClientQuotasRequest: AlterClientQuotasRequest::default()
@@ -585,8 +609,7 @@ fn cases() -> impl IntoIterator<Item = Case> {
         AddOffsetsToTxnRequest: AddOffsetsToTxnRequest::default()
             .with_transactional_id(text("x").into())
             .with_group_id(group());
-            ["WRITE transactional id x"] => [TransactionalIdAuthorizationFailed]
-            needs ["WRITE transactional id x", "READ group g"];
+            ["WRITE transactional id x", "READ group g"] => [TransactionalIdAuthorizationFailed];
         EndTxnRequest: EndTxnRequest::default().with_transactional_id(text("x").into());
             ["WRITE transactional id x"] => [TransactionalIdAuthorizationFailed];
         WriteTxnMarkersRequest: WriteTxnMarkersRequest::default()
@@ -594,15 +617,14 @@ fn cases() -> impl IntoIterator<Item = Case> {
                 .with_topics(vec![write_txn_markers_request::WritableTxnMarkerTopic::default()
                     .with_name(topic())
                     .with_partition_indexes(vec![0])])]);
-            ["ALTER cluster", "CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed] or ["ALTER cluster"];
         TxnOffsetCommitRequest: TxnOffsetCommitRequest::default()
             .with_transactional_id(text("x").into())
             .with_group_id(group())
             .with_topics(vec![txn_offset_commit_request::TxnOffsetCommitRequestTopic::default()
                 .with_name(topic())
                 .with_partitions(vec![Default::default()])]);
-            ["WRITE transactional id x"] => [TransactionalIdAuthorizationFailed]
-            needs ["WRITE transactional id x", "READ group g", "READ topic t"];
+            ["WRITE transactional id x", "READ group g", "READ topic t"] => [TransactionalIdAuthorizationFailed];
         DescribeTransactionsRequest: DescribeTransactionsRequest::default()
             .with_transactional_ids(vec![text("x").into()]);
             ["DESCRIBE transactional id x"] => [TransactionalIdAuthorizationFailed];
@@ -611,8 +633,7 @@ fn cases() -> impl IntoIterator<Item = Case> {
         ConsumerGroupHeartbeatRequest: ConsumerGroupHeartbeatRequest::default()
             .with_group_id(group())
             .with_subscribed_topic_names(Some(vec![topic()]));
-            ["READ group g"] => [GroupAuthorizationFailed]
-            needs ["READ group g", "DESCRIBE topic t"];
+            ["READ group g", "DESCRIBE topic t"] => [GroupAuthorizationFailed];
         ConsumerGroupDescribeRequest: ConsumerGroupDescribeRequest::default()
             .with_group_ids(vec![group()]);
             ["DESCRIBE group g"] => [GroupAuthorizationFailed];
@@ -625,55 +646,128 @@ fn cases() -> impl IntoIterator<Item = Case> {
     }
 }
 
-#[tokio::test]
-async fn every_handler_asks_and_refuses() {
-    let broker = TestBroker::new(&[]).await;
-    let mut cases: Vec<Case> = cases().into_iter().collect();
+/// The requests that take another way through their API, or need another permission there.
+fn further_cases() -> impl Iterator<Item = Case> {
+    let on_broker = cases! {
+        FetchRequest: FetchRequest::default()
+            .with_replica_state(ReplicaState::default().with_replica_id(BrokerId(2)))
+            .with_topics(vec![FetchTopic::default()
+                .with_topic_id(id_of_t().0.into())
+                .with_partitions(vec![FetchPartition::default()])]);
+            ["CLUSTER_ACTION cluster"] => [TopicAuthorizationFailed];
+        InitProducerIdRequest: InitProducerIdRequest::default()
+            .with_transactional_id(Some(text("x").into()));
+            ["WRITE transactional id x"] => [TransactionalIdAuthorizationFailed];
+        FindCoordinatorRequest: FindCoordinatorRequest::default()
+            .with_key_type(1)
+            .with_coordinator_keys(vec![text("x")]);
+            ["DESCRIBE transactional id x"] => [TransactionalIdAuthorizationFailed];
+        DescribeConfigsRequest: describe_configs(BROKER_TYPE, "1");
+            ["DESCRIBE_CONFIGS cluster"] => [ClusterAuthorizationFailed];
+        DescribeConfigsRequest: describe_configs(GROUP_TYPE, "g");
+            ["DESCRIBE_CONFIGS group g"] => [GroupAuthorizationFailed];
+        IncrementalAlterConfigsRequest: change_configs(BROKER_TYPE, "");
+            ["ALTER_CONFIGS cluster"] => [ClusterAuthorizationFailed];
+        IncrementalAlterConfigsRequest: change_configs(GROUP_TYPE, "g");
+            ["ALTER_CONFIGS group g"] => [GroupAuthorizationFailed];
+        IncrementalAlterConfigsRequest: change_configs(LOGGER_TYPE, "1");
+            ["ALTER_CONFIGS cluster"] => [ClusterAuthorizationFailed];
+    };
+    let on_controller = cases! {
+        FetchRequest: FetchRequest::default();
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        DescribeAclsRequest: describe_acls();
+            ["DESCRIBE cluster"] => [ClusterAuthorizationFailed];
+        DescribeConfigsRequest: describe_configs(BROKER_TYPE, "1");
+            ["DESCRIBE_CONFIGS cluster"] => [ClusterAuthorizationFailed];
+        DescribeClusterRequest: DescribeClusterRequest::default().with_endpoint_type(2);
+            ["ALTER cluster"] => [ClusterAuthorizationFailed];
+    };
+    let on_controller = on_controller.map(|case| Case {
+        is_for_controller: true,
+        ..case
+    });
+    on_broker.into_iter().chain(on_controller)
+}
+
+fn describe_configs(kind: i8, name: &'static str) -> DescribeConfigsRequest {
+    let resource = DescribeConfigsResource::default().with_resource_type(kind);
+    DescribeConfigsRequest::default().with_resources(vec![resource.with_resource_name(text(name))])
+}
+
+fn change_configs(kind: i8, name: &'static str) -> IncrementalAlterConfigsRequest {
+    let resource = ChangedResource::default().with_resource_type(kind);
+    let resources = vec![resource.with_resource_name(text(name))];
+    IncrementalAlterConfigsRequest::default().with_resources(resources)
+}
+
+#[test]
+fn every_api_has_a_case() {
+    let keys: Vec<i16> = cases().into_iter().map(|case| case.key).collect();
     for api in APIS {
-        let Some(at) = cases.iter().position(|case| case.key == api.key) else {
-            let asks_nothing = ASK_NOTHING
-                .iter()
-                .any(|(name, _)| *name == api.request_type);
-            let name = api.name();
-            assert!(
-                asks_nothing,
-                "{name}: add a request and the permissions that it needs"
-            );
-            continue;
-        };
-        let case = cases.swap_remove(at);
-        let latest = api.max;
-        let response = broker.call((case.frame)()).await.expect("a response");
-        assert_eq!(broker.take_questions(), case.asked, "{}", api.name());
-        let codes = case.refused_with.iter().map(|code| code.code());
-        let codes: Vec<i16> = codes.collect();
-        assert_eq!(
-            error_codes(&(case.format_response)(response, latest)),
-            codes,
-            "{}",
+        let mut exempt = ASK_NOTHING.iter().map(|(name, _)| *name);
+        assert!(
+            keys.contains(&api.key) || exempt.any(|name| name == api.request_type),
+            "{}: add a request and the permissions that it needs",
             api.name()
         );
     }
-    assert!(cases.is_empty(), "requests to APIs that are not served");
+}
+
+fn has_authorization_error(response: &str) -> bool {
+    let is_authorization = |code| {
+        let name = ErrorCode::from_code(code).unwrap().name();
+        name.ends_with("_AUTHORIZATION_FAILED")
+    };
+    error_codes(response).into_iter().any(is_authorization)
 }
 
 #[tokio::test]
-async fn the_listed_permissions_suffice() {
-    let refusals = [
-        TopicAuthorizationFailed,
-        GroupAuthorizationFailed,
-        ClusterAuthorizationFailed,
-        TransactionalIdAuthorizationFailed,
-        DelegationTokenAuthorizationFailed,
-    ];
-    for case in cases() {
+async fn every_api_is_denied_without_its_permissions_and_served_with_exactly_these() {
+    for case in cases().into_iter().chain(further_cases()) {
+        let name = find_api(APIS, case.key).unwrap().name();
+        let name = format!("{name} {:?}", case.needed);
+        let mut broker = TestBroker::new(&[]).await;
+        if case.is_for_controller {
+            Arc::make_mut(&mut broker.session).kind = ListenerKind::Controller;
+        }
+        let refused = broker.respond_to(&case).await;
+        let codes: Vec<i16> = case.refused_with.iter().map(|code| code.code()).collect();
+        assert_eq!(error_codes(&refused), codes, "{name}");
+        let is_denied = |response: &str| has_authorization_error(response) || response == refused;
+
+        // No other permission makes up for a missing one.
+        for missing in case.needed {
+            broker.set_acls(EVERYTHING, &[&[*missing], case.alternatives].concat());
+            let response = broker.respond_to(&case).await;
+            assert!(is_denied(&response), "{name} without {missing}: {response}");
+        }
+        for allowed in case.alternatives.chunks(1).chain([case.needed]) {
+            broker.set_acls(allowed, &[]);
+            let response = broker.respond_to(&case).await;
+            assert!(!is_denied(&response), "{name} with {allowed:?}: {response}");
+        }
+    }
+}
+
+/// The image of a restarted controller is that of its snapshot until a leader has sent the rest.
+#[tokio::test]
+async fn a_controller_decides_nothing_with_an_image_that_has_not_caught_up() {
+    let mut broker = TestBroker::new(EVERYTHING).await;
+    Arc::make_mut(&mut broker.session).kind = ListenerKind::Controller;
+    broker.metadata.send_modify(|it| it.end_offset = 0);
+    for mut case in cases().into_iter().chain(further_cases()) {
         let api = find_api(APIS, case.key).unwrap();
-        let (name, latest) = (api.name(), api.max);
-        let broker = TestBroker::new(case.needed).await;
-        let response = broker.call((case.frame)()).await.expect("a response");
-        let codes = error_codes(&(case.format_response)(response, latest));
-        let is_refused = refusals.iter().any(|code| codes.contains(&code.code()));
-        assert!(!is_refused, "{name}: {codes:?}");
+        if api.handlers.controller.is_some() {
+            case.is_for_controller = true;
+            let codes = error_codes(&broker.respond_to(&case).await);
+            assert_eq!(
+                codes,
+                [ErrorCode::UnknownServerError.code()],
+                "{}",
+                api.name()
+            );
+        }
     }
 }
 
@@ -748,8 +842,11 @@ async fn a_missing_topic_is_created_only_for_clients_that_may_create_it() {
     let request = MetadataRequest::default().with_topics(Some(vec![new]));
     let topics = broker.send(&request).await.topics;
     assert_eq!(topics[0].error_code, TopicAuthorizationFailed.code());
-    let asked = ["DESCRIBE topic new", "CREATE cluster", "CREATE topic new"];
-    assert_eq!(broker.take_questions(), asked);
+    for permission in ["CREATE topic new", "CREATE cluster"] {
+        broker.set_acls(&["DESCRIBE topic new", permission], &[]);
+        let code = broker.send(&request).await.topics[0].error_code;
+        assert_eq!(code, ErrorCode::UnknownTopicOrPartition.code());
+    }
 }
 
 #[tokio::test]
@@ -766,35 +863,6 @@ async fn a_topic_that_may_not_be_deleted_keeps_its_name_secret() {
         assert_eq!(result.error_code, TopicAuthorizationFailed.code());
         assert_eq!(result.name, name);
     }
-}
-
-#[tokio::test]
-async fn followers_need_permission_for_the_cluster() {
-    let broker = TestBroker::new(&["READ topic t"]).await;
-    let follower = ReplicaState::default().with_replica_id(BrokerId(2));
-    let fetched = FetchTopic::default()
-        .with_topic_id(id_of_t().0.into())
-        .with_partitions(vec![FetchPartition::default()]);
-    let request = FetchRequest::default()
-        .with_replica_state(follower)
-        .with_topics(vec![fetched]);
-    let partition = &broker.send(&request).await.responses[0].partitions[0];
-    assert_eq!(partition.error_code, TopicAuthorizationFailed.code());
-    assert_eq!(broker.take_questions(), ["CLUSTER_ACTION cluster"]);
-}
-
-#[tokio::test]
-async fn transactional_ids_need_a_permission() {
-    let broker = TestBroker::new(&[]).await;
-    let init = InitProducerIdRequest::default().with_transactional_id(Some(text("x").into()));
-    let refused = TransactionalIdAuthorizationFailed.code();
-    assert_eq!(broker.send(&init).await.error_code, refused);
-    let find = FindCoordinatorRequest::default()
-        .with_key_type(1)
-        .with_coordinator_keys(vec![text("x")]);
-    assert_eq!(broker.send(&find).await.coordinators[0].error_code, refused);
-    let asked = ["WRITE transactional id x", "DESCRIBE transactional id x"];
-    assert_eq!(broker.take_questions(), asked);
 }
 
 #[tokio::test]
@@ -819,7 +887,6 @@ async fn an_own_token_needs_no_permission() {
         .with_owner_principal_name(Some(text("ANONYMOUS")));
     let code = broker.send(&own).await.error_code;
     assert_ne!(code, DelegationTokenAuthorizationFailed.code());
-    assert!(broker.take_questions().is_empty());
 }
 
 #[tokio::test]
@@ -860,13 +927,10 @@ async fn without_an_authorizer_clients_may_do_everything() {
 
 /// Starts a broker whose clients have exceeded their quota of request time.
 async fn broker_with_exceeded_quota(allowed: &[&'static str]) -> TestBroker {
-    let rules = Rules {
-        allowed: allowed.to_vec(),
-        asked: Mutex::default(),
-    };
     let everybody = [("user".to_owned(), None)].into();
     let quota = quota_record(&everybody, "request_percentage", Some(1e-9));
-    let broker = TestBroker::with(Some(Arc::new(rules)), vec![quota]).await;
+    let broker = TestBroker::with(Some(Arc::default()), vec![quota]).await;
+    broker.set_acls(allowed, &[]);
     assert_eq!(
         pause_after(&broker, request_frame(&MetadataRequest::default(), 12)).await,
         1000

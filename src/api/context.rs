@@ -57,7 +57,7 @@ pub(crate) struct NodeServices {
     /// Signals that the node is stopping; pending requests then end early.
     pub(crate) shutdown: Tasks,
     /// Decides what clients may do; `None` if they may do everything.
-    pub(crate) authorizer: Option<Arc<dyn Authorizer>>,
+    pub(crate) authorizer: Option<Arc<Authorizer>>,
     /// What the clients of this role have used of their quotas.
     pub(crate) client_rates: Arc<ClientRates>,
 }
@@ -90,6 +90,8 @@ pub(crate) struct NodeAddress {
 pub(crate) struct NodeContext {
     pub(crate) node: Arc<NodeServices>,
     pub(crate) session: Arc<Session>,
+    /// The name of the API, such as `Produce`.
+    pub(crate) api_name: &'static str,
     pub(crate) version: i16,
     pub(crate) client_id: Option<StrBytes>,
     /// The cluster metadata when the request began. Using no newer one keeps a response consistent.

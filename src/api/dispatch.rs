@@ -115,6 +115,7 @@ fn accept_request<H>(
     let mut context = NodeContext {
         node: node.clone(),
         session: session.clone(),
+        api_name: name,
         version,
         client_id,
         metadata: node.metadata.borrow().clone(),

@@ -2,7 +2,7 @@
 //! the address of the client (KIP-590). `envelope.rs` is the controller's side.
 
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -18,6 +18,7 @@ use super::serve::Reply;
 use super::text::to_str_bytes;
 use crate::client::encoding::{decode_response, encode_request};
 use crate::os::clock;
+use crate::os::node_denial::NodeDenialLog;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::tags;
 use crate::security::principal::Principal;
@@ -101,6 +102,11 @@ impl RequestContext {
             () = self.node.shutdown.stopped(), if !self.node.quorum.is_only_voter() => None,
         };
         let response = response.ok_or(ErrorCode::RequestTimedOut)?;
+        if response.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
+            static DENIAL: LazyLock<NodeDenialLog> = LazyLock::new(NodeDenialLog::default);
+            DENIAL.log("the controller", "requests of clients cannot be forwarded");
+            return Err(ErrorCode::UnknownServerError.into());
+        }
         ErrorCode::check(response.error_code).map_err(|code| self.not_forwarded(&code.name()))?;
         let committed = tags::read_i64(&response.unknown_tagged_fields, tags::COMMITTED_END_OFFSET);
         if let Some(end) = committed {

@@ -136,8 +136,8 @@ apis! {
     WriteTxnMarkersRequest              27 [1..=1]                 Broker; transactions::lifecycle::write_markers;
     TxnOffsetCommitRequest              28 [0..=5]                 Broker; transactions::offsets::commit;
     DescribeAclsRequest                 29 [1..=3]                 Both; security::acls::describe;
-    CreateAclsRequest                   30 [1..=3]                 Forwarded; security::acls::create;
-    DeleteAclsRequest                   31 [1..=3]                 Forwarded; security::acls::delete;
+    CreateAclsRequest                   30 [1..=3]                 Forwarded; security::acls::forward::<CreateAclsRequest>, security::acls::create;
+    DeleteAclsRequest                   31 [1..=3]                 Forwarded; security::acls::forward::<DeleteAclsRequest>, security::acls::delete;
     DescribeConfigsRequest              32 [1..=4]                 Both; admin::configs::describe;
     AlterConfigsRequest                 33 [0..=2]                 Forwarded; admin::config_changes::forward_alter, admin::config_changes::alter;
     AlterReplicaLogDirsRequest          34 [1..=2]                 Broker; admin::log_dirs::alter;

@@ -20,12 +20,14 @@
 //! - `directories`: replicas in log directories.
 //! - `configs`: changes of dynamic configs.
 //! - `config_rules`: the interface that validates them.
+//! - `acls`: creating and deleting ACLs.
 //! - `quotas`: changes of quotas.
 //! - `features`: changes of feature levels.
 //! - `producer_ids`: blocks of producer ids.
 //! - `scram`: the SCRAM credentials of users.
 //! - `tokens`: delegation tokens.
 
+mod acls;
 mod brokers;
 #[cfg(test)]
 mod brokers_test;
@@ -134,6 +136,8 @@ impl Controller {
                 Answer::IncrementalAlterConfigs,
             ),
             Event::AlterConfigs(e) => answer(state.alter_configs(&e), Answer::AlterConfigs),
+            Event::CreateAcls(e) => answer(state.create_acls(&e), Answer::CreateAcls),
+            Event::DeleteAcls(e) => answer(state.delete_acls(&e), Answer::DeleteAcls),
             Event::AlterClientQuotas(e) => {
                 answer(state.alter_client_quotas(&e), Answer::AlterClientQuotas)
             }

@@ -14,6 +14,7 @@ use crate::metadata::image::quotas::QuotaEntity;
 use crate::metadata::record::{Endpoint, FeatureRange, Record};
 use crate::protocol::codec::SecretBytes;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{Acl, AclFilter};
 use crate::security::principal::Principal;
 use crate::security::quota::mutations::MutationQuota;
 
@@ -29,6 +30,8 @@ define_requests! {
     AllocateProducerIds -> Result<ProducerIdBlock, Refusal>;
     IncrementalAlterConfigs -> Result<Vec<(Resource, Result<(), Refusal>)>, Refusal>;
     AlterConfigs -> Result<Vec<(Resource, Result<(), Refusal>)>, Refusal>;
+    CreateAcls -> Result<Vec<Result<(), Refusal>>, Refusal>;
+    DeleteAcls -> Result<Vec<Result<Vec<Acl>, Refusal>>, Refusal>;
     AlterClientQuotas -> Result<BTreeMap<QuotaEntity, Result<(), Refusal>>, Refusal>;
     UpdateFeatures -> Result<(), Refusal>;
     AlterCredentials -> Result<Vec<(String, Result<(), Refusal>)>, Refusal>;
@@ -221,6 +224,18 @@ pub(crate) struct IncrementalAlterConfigs {
 pub(crate) struct AlterConfigs {
     pub(crate) resources: Vec<(Resource, NamedValues<String>)>,
     pub(crate) validate_only: bool,
+}
+
+/// A request to create ACLs. The reply has a result for each, in the same order.
+#[derive(Clone, Debug)]
+pub(crate) struct CreateAcls {
+    pub(crate) acls: Vec<Acl>,
+}
+
+/// A request to delete ACLs. The reply has those that each filter has selected.
+#[derive(Clone, Debug)]
+pub(crate) struct DeleteAcls {
+    pub(crate) filters: Vec<AclFilter>,
 }
 
 #[derive(Clone, Debug)]

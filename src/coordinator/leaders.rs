@@ -12,6 +12,7 @@ use crate::base::NodeId;
 use crate::client::{ConnectionPool, HostAndPort};
 use crate::metadata::image::MetadataImage;
 use crate::os::clock;
+use crate::os::node_denial::NodeDenialLog;
 
 /// Returns the newest cluster metadata.
 pub(crate) type ImageSource = Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;
@@ -27,6 +28,7 @@ pub(super) struct LeaderConnections {
     pub(super) timeout: Duration,
     /// The first time at which each broker has denied to lead, on its present connections.
     pub(super) first_refusals: Mutex<BTreeMap<NodeId, Instant>>,
+    pub(super) denial: NodeDenialLog,
 }
 
 impl LeaderConnections {

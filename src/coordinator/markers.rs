@@ -135,6 +135,11 @@ impl MarkerWriter {
             {
                 self.leaders.record_refusal(leader);
             }
+            let denied = ErrorCode::ClusterAuthorizationFailed.code();
+            if topic.partitions.iter().any(|it| it.error_code == denied) {
+                let broker = format_args!("broker {leader}");
+                self.leaders.denial.log(broker, "transactions cannot end");
+            }
             let results = topic
                 .partitions
                 .iter()

@@ -70,6 +70,7 @@ impl TxnCoordinator {
             image: image.clone(),
             timeout: time(config.request_timeout_ms),
             first_refusals: Default::default(),
+            denial: Default::default(),
         };
         let leaders = connections(format!("broker-{node}-txn-marker-sender"));
         let coordinators = connections(format!("AddPartitionsManager-client-{node}"));
@@ -217,6 +218,12 @@ impl TxnCoordinator {
             .call(leader, &message)
             .await
             .unwrap_or_default();
+        if response.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
+            let (denial, broker) = (&self.coordinators.denial, format_args!("broker {leader}"));
+            denial.log(broker, "transactional writes cannot be verified");
+            // The producer's own permissions are not the cause (AddPartitionsToTxnManager).
+            return vec![ErrorCode::InvalidTxnState; request.partitions.len()];
+        }
         let mut codes = BTreeMap::new();
         for topic in response
             .results_by_transaction

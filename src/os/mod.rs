@@ -11,6 +11,7 @@ pub(crate) mod limits;
 pub(crate) mod log_levels;
 pub(crate) mod log_limit;
 pub(crate) mod net;
+pub(crate) mod node_denial;
 pub(crate) mod page_cache;
 pub(crate) mod random;
 pub(crate) mod signals;

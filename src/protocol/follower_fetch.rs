@@ -223,6 +223,11 @@ pub(crate) fn log_range([start, end]: &[ListOffsetsResponse; 2]) -> Option<Range
     Some(offset(start)?..offset(end)?).filter(|range| range.start <= range.end)
 }
 
+/// Whether a leader refuses a partition because the follower lacks the permission ClusterAction.
+pub(crate) fn is_denial(code: ErrorCode) -> bool {
+    code == ErrorCode::TopicAuthorizationFailed
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicI16;
+use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -46,6 +46,9 @@ pub(crate) struct Shared {
     pub(super) observers: Mutex<Observers>,
     /// The high watermark: the offset after the last record known to be committed.
     pub(super) high_watermark: watch::Sender<i64>,
+    /// An image that reaches this offset has all records that were committed before this process
+    /// started. It is `i64::MAX` until a leader has reported its high watermark.
+    pub(super) catch_up_offset: AtomicI64,
     /// The leader and epoch of the newest LeaderChange record that was applied.
     pub(super) applied_leader: watch::Sender<ElectedLeader>,
     /// The log start and the voters of a received snapshot that is about to replace the log.
@@ -115,6 +118,11 @@ impl Shared {
         self.high_watermark.send_replace(offset);
         let log = self.log.lock();
         self.voter_state.lock().record_commit(offset, &log)
+    }
+
+    /// Records the high watermark of a leader that has committed a record of its own epoch.
+    pub(super) fn record_leader_commit(&self, offset: i64) {
+        self.catch_up_offset.fetch_min(offset, Ordering::Relaxed);
     }
 
     /// Writes a snapshot and requests the deletion of files that are no longer needed.

@@ -80,6 +80,11 @@ impl QuorumView {
         self.shared.images.subscribe()
     }
 
+    /// Whether an image contains all records that were committed before this process started.
+    pub(crate) fn is_caught_up(&self, image: &PublishedImage) -> bool {
+        image.end_offset >= self.shared.catch_up_offset.load(Ordering::Relaxed)
+    }
+
     /// Receives every change of the metadata image. A node has only one such receiver, which must
     /// keep reading so that changes do not accumulate.
     pub(crate) fn image_updates(&self) -> ImageUpdates {

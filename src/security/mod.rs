@@ -2,7 +2,7 @@
 //!
 //! - `principal`: the identity of a client.
 //! - `session`: what a node knows about the client of a connection.
-//! - `acl`: the operations and resources of ACLs.
+//! - `acl`: ACLs, and what they grant.
 //! - `authorizer`: decides whether a client may do something.
 //! - `quota`: decides how long a client is throttled.
 //! - `sasl`: logins, on both sides.

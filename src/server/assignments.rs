@@ -16,6 +16,7 @@ use super::parts::NodeParts;
 use crate::base::{DirectoryId, TopicId};
 use crate::client::ControllerChannel;
 use crate::os::clock;
+use crate::os::node_denial::NodeDenialLog;
 use crate::protocol::error::ErrorCode;
 use crate::replica::dirs::assignments::DirAssignmentReport;
 use crate::replica::manager::ReplicaManager;
@@ -41,13 +42,16 @@ pub(super) fn report_directories(
         .with_broker_epoch(broker_epoch);
     node.tasks
         .spawn_until_stopped("replica-places", async move {
+            let denial = NodeDenialLog::default();
             loop {
                 replicas.wait_for_dir_changes().await;
                 let DirAssignmentReport {
                     replicas: moved,
                     failed_dirs: now,
                 } = replicas.take_dir_assignment_report(MAX_REPLICAS_PER_REQUEST);
-                if !moved.is_empty() && !assign_replicas(&channel, request.clone(), &moved).await {
+                if !moved.is_empty()
+                    && !assign_replicas(&channel, request.clone(), &moved, &denial).await
+                {
                     replicas.requeue_dir_assignments(&moved);
                     clock::sleep(RETRY_DELAY).await;
                     continue;
@@ -67,6 +71,7 @@ async fn assign_replicas(
     channel: &ControllerChannel,
     mut request: AssignReplicasToDirsRequest,
     moved: &[(TopicId, i32, DirectoryId)],
+    denial: &NodeDenialLog,
 ) -> bool {
     let mut directories: BTreeMap<DirectoryId, BTreeMap<TopicId, Vec<PartitionData>>> =
         BTreeMap::new();
@@ -97,6 +102,13 @@ async fn assign_replicas(
     let reason = match response.map(|it| ErrorCode::check(it.error_code)) {
         // Rejected partitions were deleted or belong to another broker by now.
         Ok(Ok(())) => return true,
+        Ok(Err(ErrorCode::ClusterAuthorizationFailed)) => {
+            denial.log(
+                "the controller",
+                "the directories of replicas cannot be reported",
+            );
+            return false;
+        }
         Ok(Err(code)) => code.name().to_owned(),
         Err(error) => error.to_string(),
     };

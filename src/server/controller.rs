@@ -8,7 +8,7 @@ use tracing::info;
 use super::fault::Fault;
 use super::listeners::BoundListeners;
 use super::parts::NodeParts;
-use super::{exit_watch, settings};
+use super::{authorization, exit_watch, settings};
 use crate::api::controller::{ActiveController, ControllerServices};
 use crate::api::{ApiDispatcher, LocalDispatcher};
 use crate::base::NodeId;
@@ -41,6 +41,11 @@ pub(super) async fn start(
         active.wait_until_available().await;
     }
     let config = node.options.startup_config();
+    if let Some(authorizer) = &node.authorizer
+        && !node.quorum.other_voters().is_empty()
+    {
+        authorization::warn_of_refused_voters(config, authorizer);
+    }
     // Without a listener, a controller has no broker but that of its own process.
     if config.broker_exit_detection_enable && !config.endpoints.controllers.is_empty() {
         exit_watch::start(node, active.clone());

@@ -9,6 +9,7 @@
 //! - `broker`: starts and stops the broker.
 //! - `controller`: runs the active controller while this node leads the quorum.
 //! - `exit_watch`: finds proof that the process of a broker has ended.
+//! - `authorization`: creates the authorizer.
 //! - `option_rules`: decides which options the controller accepts.
 //! - `registration`: registers both roles with the active controller.
 //! - `lifecycle`: heartbeats and controlled shutdown of the broker.
@@ -24,6 +25,7 @@
 
 mod assignments;
 mod authentication;
+mod authorization;
 mod broker;
 pub(crate) mod controller;
 mod credentials;

@@ -15,7 +15,7 @@ use super::metrics::{self, Metrics};
 use super::parts::NodeParts;
 use super::preflight::StartPlan;
 use super::publish::Publisher;
-use super::{controller, dirs, preflight, registration, settings, unsupported};
+use super::{authorization, controller, dirs, preflight, registration, settings};
 use crate::base::NodeId;
 use crate::client::ControllerRoute;
 use crate::config::BrokerConfig;
@@ -49,7 +49,7 @@ impl Node {
         config: BrokerConfig,
         metrics_address: Option<SocketAddr>,
     ) -> Result<Self, Fault> {
-        unsupported::check_options(&config)?;
+        let authorizer = authorization::new_authorizer(&config)?;
         let id = NodeId(config.node_id);
         let plan = preflight::check(&config)?;
         let tls = TlsListeners::load(&config).and_then(|tls| {
@@ -97,6 +97,7 @@ impl Node {
             sasl,
             users_on_disk,
             quorum: quorum.clone(),
+            authorizer,
             applied: Default::default(),
             workers,
             tasks,

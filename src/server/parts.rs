@@ -12,6 +12,7 @@ use crate::config::Membership;
 use crate::config::options::Options;
 use crate::os::tasks::{Tasks, WorkerPool};
 use crate::quorum::{PublishedImage, QuorumView};
+use crate::security::authorizer::Authorizer;
 use crate::security::quota::clients::ClientRates;
 use crate::security::tls::TlsListeners;
 
@@ -29,6 +30,7 @@ pub(super) struct NodeParts {
     /// Set on a voter whose listener accepts SCRAM.
     pub(super) users_on_disk: Option<Arc<UsersOnDisk>>,
     pub(super) quorum: QuorumView,
+    pub(super) authorizer: Option<Arc<Authorizer>>,
     /// The metadata that all parts of this node have applied.
     pub(super) applied: watch::Sender<PublishedImage>,
     pub(super) workers: Arc<WorkerPool>,
@@ -58,7 +60,7 @@ impl NodeParts {
             metadata,
             quorum: self.quorum.clone(),
             shutdown: listener_tasks.clone(),
-            authorizer: None,
+            authorizer: self.authorizer.clone(),
             client_rates: ClientRates::new(self.options.startup_config()),
         })
     }

@@ -19,6 +19,7 @@ use crate::log::dirs::LogDirs;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::record::Endpoint;
 use crate::os::clock;
+use crate::os::node_denial::NodeDenialLog;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::tags;
 
@@ -70,6 +71,7 @@ pub(super) fn keep_controller_registered(
     node.tasks
         .spawn_until_stopped("controller-registration", async move {
             let (mut unregistered, mut leaders) = (Some(unregistered), route.location.clone());
+            let denial = NodeDenialLog::default();
             loop {
                 let known = images
                     .borrow()
@@ -83,6 +85,11 @@ pub(super) fn keep_controller_registered(
                         clock::sleep(RETRY_DELAY).await;
                         continue;
                     };
+                    if response.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
+                        denial.log("the active controller", "this controller cannot register");
+                        clock::sleep(RETRY_DELAY).await;
+                        continue;
+                    }
                     if let Err(code) = ErrorCode::check(response.error_code) {
                         warn!(
                             error = code.name(),
@@ -205,6 +212,10 @@ fn explain(node: &NodeParts, code: ErrorCode) -> Failure {
         )),
         ErrorCode::StaleBrokerEpoch => Failure::Temporary(format!(
             "it has not read the metadata up to its previous registration ({name})"
+        )),
+        ErrorCode::ClusterAuthorizationFailed => Failure::Temporary(format!(
+            "its principal is neither in super.users of the controller nor allowed the operation \
+             ClusterAction ({name})"
         )),
         ErrorCode::InconsistentClusterId => Failure::Final(format!(
             "the cluster id {} is not that of the controllers ({name})",

@@ -1,39 +1,14 @@
 //! Warnings at the start about requested features that this release does not support, with the
-//! consequences. Options that would be dangerous to ignore are rejected.
+//! consequences.
 
 use tracing::warn;
 
-use super::fault::Fault;
 use crate::config::BrokerConfig;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::security::principal::Principal;
 
 /// The number of names that one warning lists.
 const MAX_NAMES: usize = 10;
-
-/// Rejects options that need SASL or access control.
-pub(super) fn check_options(config: &BrokerConfig) -> Result<(), Fault> {
-    check_authorizer(config)
-}
-
-/// Rejects an authorizer unless it would allow everything to every client, because this release
-/// enforces no access control. Every client of a PLAINTEXT listener is the user ANONYMOUS.
-fn check_authorizer(config: &BrokerConfig) -> Result<(), Fault> {
-    let is_set = !config.authorizer_class_name.trim().is_empty();
-    let is_super = config
-        .super_users()
-        .iter()
-        .any(|user| user.parse() == Ok(Principal::ANONYMOUS));
-    if is_set && !is_super && !config.allow_everyone_if_no_acl_found() {
-        return Err(Fault::Option(
-            "authorizer.class.name is set, and this release enforces no access control: set \
-             allow.everyone.if.no.acl.found=true to start without it, or leave the option out"
-                .into(),
-        ));
-    }
-    Ok(())
-}
 
 /// Logs a warning for each requested feature that is not supported.
 pub(super) fn warn_of_unsupported_features(config: &BrokerConfig, image: &MetadataImage) {
@@ -73,9 +48,6 @@ fn unsupported_options(config: &BrokerConfig) -> Vec<String> {
             ));
         }
     }
-    if !config.authorizer_class_name.trim().is_empty() {
-        notices.push("authorizer.class.name is not applied: every client may do everything".into());
-    }
     if config.given.contains_key("client.quota.callback.class") {
         notices.push(
             "client.quota.callback.class is not applied: clients have the quotas that are set for \
@@ -94,13 +66,6 @@ fn unsupported_options(config: &BrokerConfig) -> Vec<String> {
 
 fn unsupported_metadata(image: &MetadataImage) -> Vec<String> {
     let mut notices = Vec::new();
-    let acls = image.acls.iter().count();
-    if acls > 0 {
-        notices.push(format!(
-            "access control entries are not enforced: every client may do everything that the \
-             {acls} entries of this cluster forbid"
-        ));
-    }
     let tiered = image
         .configs
         .sorted()

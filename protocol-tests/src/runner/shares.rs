@@ -37,6 +37,7 @@ const SHARES: &[(&str, Share)] = &[
     ("kcat_returns_every_byte", Share::None),
     ("protocol::containers", Share::None),
     ("quorum_survives_lost_controllers", Share::None),
+    ("acls_are_enforced", Share::None),
     ("quorum_is_never_split", Share::None),
     ("brokers_are_fenced_only_on_proof", Share::None),
     ("partitions_outlast_failing_replicas", Share::None),

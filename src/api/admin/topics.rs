@@ -26,7 +26,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::controller::{ControllerContext, check_timeout};
+use crate::api::controller::{ControllerContext, RequestOrigin, check_timeout};
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::{error_message, invalid_request, specific_error_message, topic_name};
 use crate::api::throttle::throttle_time_ms;
@@ -86,7 +86,9 @@ pub(in crate::api) async fn create(
     ctx: ControllerContext,
     request: Arc<CreateTopicsRequest>,
 ) -> Result<Reply<CreateTopicsResponse>, Refusal> {
-    let may_create_all = ctx.may(Operation::Create, Resource::Cluster);
+    // A broker creates the topics of its coordinators with no client's permission.
+    let may_create_all = matches!(ctx.origin, RequestOrigin::ThisNode)
+        || ctx.may_on_all_topics(Operation::Create)?;
     let may_create =
         |name: &&str| may_create_all || ctx.may(Operation::Create, Resource::Topic(name));
     let names = request.topics.iter().map(|topic| topic.name.as_str());
@@ -163,7 +165,7 @@ fn created_topic_result(
     if !carries_created_topic(ctx.version) {
         return result;
     }
-    if ctx.may(Operation::DescribeConfigs, Resource::Topic(name)) {
+    if ctx.may_quietly(Operation::DescribeConfigs, Resource::Topic(name)) {
         let options = ctx.node.options.current();
         let entries = describe::describe_created_topic(&created.configs, &options.layers);
         let configs = entries.into_iter().map(|entry| {
@@ -218,7 +220,10 @@ pub(in crate::api) async fn delete(
     if occurring_once(named).any(|(name, id)| name.is_some() != id.is_some()) {
         check_timeout(request.timeout_ms)?;
     }
-    let (topics, refused) = authorize_deletions(&ctx, topics);
+    let (topics, refused) = match ctx.may_on_all_topics(Operation::Delete)? {
+        true => (topics, Vec::new()),
+        false => authorize_deletions(&ctx, topics),
+    };
     let quota = mutation_quota(&ctx, 5);
     let controller_request = DeleteTopics {
         topics,
@@ -242,9 +247,6 @@ fn authorize_deletions(
     ctx: &ControllerContext,
     topics: Vec<TopicNameOrId>,
 ) -> (Vec<TopicNameOrId>, Vec<DeleteTopicResult>) {
-    if ctx.may(Operation::Delete, Resource::Cluster) {
-        return (topics, Vec::new());
-    }
     let once: HashSet<TopicNameOrId> = occurring_once(topics.iter().cloned()).collect();
     let (mut allowed, mut refused) = (Vec::new(), Vec::new());
     for topic in topics {
@@ -334,6 +336,7 @@ pub(in crate::api) async fn create_partitions(
     ctx: ControllerContext,
     request: Arc<CreatePartitionsRequest>,
 ) -> Result<Reply<CreatePartitionsResponse>, Refusal> {
+    ctx.require_acls(Operation::Alter)?;
     let mut times: HashMap<&str, usize> = HashMap::new();
     for topic in &request.topics {
         *times.entry(topic.name.as_str()).or_default() += 1;

@@ -113,8 +113,10 @@ pub(in crate::api) async fn metadata(
         RequestedTopics::Ids(ids) => ids.into_iter().map(|id| by_id(&ctx, id)).collect(),
     };
     for topic in &mut topics {
-        let is_known = topic.error_code == ErrorCode::None.code();
-        let requested = request.include_topic_authorized_operations && is_known;
+        // A name that the client may see has its operations, even if no topic has it.
+        let is_refused = topic.error_code == ErrorCode::TopicAuthorizationFailed.code();
+        let requested =
+            request.include_topic_authorized_operations && topic.name.is_some() && !is_refused;
         let resource = Resource::Topic(topic.name.as_deref().map_or("", |name| name.as_str()));
         topic.topic_authorized_operations = ctx.operations_if(requested, resource);
     }
@@ -171,7 +173,7 @@ async fn create_missing_topics<'a>(
     missing.retain(|name| topics.topic_by_name(name).is_none());
     missing.retain(|name| ctx.visible(Resource::Topic(name)));
     let mut refused = BTreeSet::new();
-    if !missing.is_empty() && !ctx.may(Operation::Create, Resource::Cluster) {
+    if !missing.is_empty() && !ctx.may_quietly(Operation::Create, Resource::Cluster) {
         refused.extend(missing.iter().copied());
         refused.retain(|name| !ctx.may(Operation::Create, Resource::Topic(name)));
     }
@@ -189,7 +191,7 @@ fn refused_name(name: &str) -> MetadataResponseTopic {
 }
 
 fn by_name(ctx: &RequestContext, name: &str) -> MetadataResponseTopic {
-    if !ctx.visible(Resource::Topic(name)) {
+    if !ctx.may(Operation::Describe, Resource::Topic(name)) {
         return refused_name(name);
     }
     if let Some(topic) = ctx.image().topics.topic_by_name(name) {
@@ -208,7 +210,7 @@ fn unknown_topic_error(name: &str) -> ErrorCode {
 
 fn by_id(ctx: &RequestContext, id: TopicId) -> MetadataResponseTopic {
     let code = match ctx.image().topics.topic_by_id(id) {
-        Some(topic) if ctx.visible(Resource::Topic(&topic.name)) => {
+        Some(topic) if ctx.may(Operation::Describe, Resource::Topic(&topic.name)) => {
             return topic_response(ctx, topic);
         }
         // Ids are not secret, but names are.
@@ -325,7 +327,7 @@ pub(in crate::api) async fn describe_topic_partitions(
     let mut response = DescribeTopicPartitionsResponse::default();
     let mut refused = Vec::new();
     for name in names {
-        if !ctx.visible(Resource::Topic(&name)) {
+        if !ctx.may(Operation::Describe, Resource::Topic(&name)) {
             refused.push(refused_description(&name));
             continue;
         }
@@ -361,9 +363,7 @@ pub(in crate::api) async fn describe_topic_partitions(
             break;
         }
     }
-    if !request.topics.is_empty() {
-        response.topics.extend(refused);
-    }
+    response.topics.extend(refused);
     Ok(response.into())
 }
 
@@ -387,7 +387,8 @@ fn page_names(
 ) -> BTreeSet<String> {
     let mut names: BTreeSet<String> = if request.topics.is_empty() {
         let topics = ctx.image().topics.iter();
-        topics.map(|topic| topic.name.to_string()).collect()
+        let visible = topics.filter(|topic| ctx.visible(Resource::Topic(&topic.name)));
+        visible.map(|topic| topic.name.to_string()).collect()
     } else {
         let topics = request.topics.iter();
         topics.map(|topic| topic.name.to_string()).collect()

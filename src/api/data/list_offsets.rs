@@ -239,7 +239,7 @@ pub(in crate::api) async fn offset_for_leader_epoch(
     request: Arc<OffsetForLeaderEpochRequest>,
 ) -> Result<Reply<OffsetForLeaderEpochResponse>, Refusal> {
     // Followers send this request as part of replication, and consumers for the topics they read.
-    let is_follower = ctx.may(Operation::ClusterAction, Resource::Cluster);
+    let is_follower = ctx.may_quietly(Operation::ClusterAction, Resource::Cluster);
     let find = |topic: &str, it: &_| {
         if !is_follower {
             ctx.authorize(Operation::Describe, Resource::Topic(topic))?;

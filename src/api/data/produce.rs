@@ -303,14 +303,16 @@ fn refuse_transactional_records(
     ctx: &RequestContext,
     request: &ProduceRequest,
 ) -> Result<(), Refusal> {
-    let id = request.transactional_id.as_ref();
-    if id.is_some_and(|id| ctx.may(Operation::Write, Resource::TransactionalId(id))) {
+    let id = request.transactional_id.as_deref();
+    let id = id.map(|id| Resource::TransactionalId(id));
+    if id.is_some_and(|id| ctx.may_quietly(Operation::Write, id)) {
         return Ok(());
     }
     let topics = request.topic_data.iter();
     let mut partitions = topics.flat_map(|topic| &topic.partition_data);
     if partitions.any(|data| transactional_header(data).is_some()) {
-        return Err(ErrorCode::TransactionalIdAuthorizationFailed.into());
+        let id = id.ok_or(ErrorCode::TransactionalIdAuthorizationFailed)?;
+        ctx.authorize(Operation::Write, id)?;
     }
     Ok(())
 }
@@ -336,7 +338,10 @@ async fn verify_batches(
 ) -> Result<Verifications, Refusal> {
     let (mut sender, mut written) = (None, BTreeMap::new());
     for topic in &request.topic_data {
-        let Ok(found) = find_writable_topic(ctx, topic) else {
+        // The denial is logged when the topic gets its result.
+        let is_writable =
+            |it: &&Topic| ctx.may_quietly(Operation::Write, Resource::Topic(&it.name));
+        let Some(found) = find_topic(ctx, topic).ok().filter(is_writable) else {
             continue;
         };
         for data in &topic.partition_data {

@@ -148,7 +148,7 @@ fn has_visible_topics(ctx: &RequestContext, group: &DescribedConsumerGroup) -> b
     let members = group.members.iter();
     let ids = members.flat_map(|it| it.assigned.keys().chain(it.target.keys()));
     let mut topics = ids.filter_map(|id| ctx.image().topics.topic_by_id(*id));
-    topics.all(|topic| ctx.visible(Resource::Topic(&topic.name)))
+    topics.all(|topic| ctx.may(Operation::Describe, Resource::Topic(&topic.name)))
 }
 
 fn refused_group(id: &GroupId, refusal: &Refusal) -> DescribedGroup {

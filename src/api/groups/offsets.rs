@@ -281,7 +281,7 @@ async fn fetch_group_offsets(
     };
     let topics = requested.topics.iter().flatten();
     let (topics, refused): (Vec<_>, Vec<_>) =
-        topics.partition(|(name, _)| ctx.visible(Resource::Topic(name)));
+        topics.partition(|(name, _)| ctx.may(Operation::Describe, Resource::Topic(name)));
     let is_for_all = requested.topics.is_none();
     let group_request = FetchOffsets {
         group: to_arc_str(requested.group),

@@ -1,30 +1,96 @@
 //! DescribeAcls, CreateAcls, DeleteAcls: versions 1-3.
 //!
-//! There is no authorizer, so all three fail as on a Kafka broker without one. MirrorMaker and
-//! other tools that copy access control entries accept only the error SECURITY_DISABLED.
+//! Without an authorizer all three fail with SECURITY_DISABLED, the only error that MirrorMaker and
+//! other tools that copy ACLs accept. As in Kafka, the code 0 (UNKNOWN) closes the connection.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
+use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
-use kafka_protocol::messages::delete_acls_response::DeleteAclsFilterResult;
+use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
+use kafka_protocol::messages::delete_acls_response::{
+    DeleteAclsFilterResult, DeleteAclsMatchingAcl,
+};
+use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use kafka_protocol::messages::{
     CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse,
     DescribeAclsRequest, DescribeAclsResponse,
 };
+use kafka_protocol::protocol::Request;
+use tracing::warn;
 
-use crate::api::context::NodeContext;
+use crate::api::context::{NodeContext, RequestContext};
+use crate::api::controller::ControllerContext;
+use crate::api::forward;
 use crate::api::serve::{Refuse, Reply};
-use crate::api::text::error_message;
+use crate::api::text::{invalid_request, specific_error_message, to_str_bytes};
+use crate::controller::requests::{CreateAcls, DeleteAcls};
+use crate::os::log_limit::LogLimit;
+use crate::os::tasks;
 use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::Operation;
+use crate::security::acl::{
+    Acl, AclFilter, AclIndex, CLUSTER_NAME, Operation, OperationCode, PatternType, Permission,
+    ResourceType,
+};
+
+/// Converts a filter. DescribeAcls and DeleteAcls have the same fields in different types.
+macro_rules! acl_filter {
+    ($filter:expr) => {
+        AclFilter {
+            resource_type: ResourceType($filter.resource_type_filter),
+            resource_name: $filter.resource_name_filter.as_deref().map(str::to_owned),
+            pattern_type: PatternType($filter.pattern_type_filter),
+            principal: $filter.principal_filter.as_deref().map(str::to_owned),
+            host: $filter.host_filter.as_deref().map(str::to_owned),
+            operation: OperationCode($filter.operation),
+            permission: Permission($filter.permission_type),
+        }
+    };
+}
+
+/// A request with codes of ACLs.
+pub(in crate::api) trait AclRequest: Request {
+    /// The types of resource and pattern, the operation and the permission of each entry.
+    fn codes(&self) -> impl Iterator<Item = [i8; 4]>;
+
+    /// The reply to a request that Kafka's parser rejects.
+    fn reject_unknown_code(&self) -> Option<Reply<Self::Response>> {
+        let cause = "an ACL or a filter of ACLs contains the code 0 (UNKNOWN)";
+        let is_rejected = self.codes().any(|codes| codes.contains(&0));
+        is_rejected.then(|| Reply::CloseConnection(cause.to_owned()))
+    }
+}
+
+impl AclRequest for DescribeAclsRequest {
+    fn codes(&self) -> impl Iterator<Item = [i8; 4]> {
+        let (resource, pattern) = (self.resource_type_filter, self.pattern_type_filter);
+        std::iter::once([resource, pattern, self.operation, self.permission_type])
+    }
+}
+
+impl AclRequest for CreateAclsRequest {
+    fn codes(&self) -> impl Iterator<Item = [i8; 4]> {
+        self.creations.iter().map(|it| {
+            let (resource, pattern) = (it.resource_type, it.resource_pattern_type);
+            [resource, pattern, it.operation, it.permission_type]
+        })
+    }
+}
+
+impl AclRequest for DeleteAclsRequest {
+    fn codes(&self) -> impl Iterator<Item = [i8; 4]> {
+        self.filters.iter().map(|it| {
+            let (resource, pattern) = (it.resource_type_filter, it.pattern_type_filter);
+            [resource, pattern, it.operation, it.permission_type]
+        })
+    }
+}
 
 impl Refuse for CreateAclsRequest {
     type Response = CreateAclsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> CreateAclsResponse {
-        let refused = AclCreationResult::default()
-            .with_error_code(refusal.code.code())
-            .with_error_message(error_message(refusal));
+        let refused = refused_creation(refusal);
         CreateAclsResponse::default().with_results(vec![refused; self.creations.len()])
     }
 }
@@ -33,41 +99,192 @@ impl Refuse for DeleteAclsRequest {
     type Response = DeleteAclsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> DeleteAclsResponse {
-        let refused = DeleteAclsFilterResult::default()
-            .with_error_code(refusal.code.code())
-            .with_error_message(error_message(refusal));
+        let refused = refused_filter(refusal);
         DeleteAclsResponse::default().with_filter_results(vec![refused; self.filters.len()])
     }
 }
 
-/// Refuses to list access control entries.
+/// Lists the ACLs that a filter selects, sorted by resource.
 pub(in crate::api) async fn describe(
     ctx: NodeContext,
-    _: Arc<DescribeAclsRequest>,
+    request: Arc<DescribeAclsRequest>,
 ) -> Result<Reply<DescribeAclsResponse>, Refusal> {
+    if let Some(reply) = request.reject_unknown_code() {
+        return Ok(reply);
+    }
     ctx.authorize_on_cluster(Operation::Describe)?;
-    let message = "No Authorizer is configured on the broker";
-    Err(Refusal::new(ErrorCode::SecurityDisabled, message))
+    if ctx.node.authorizer.is_none() {
+        let message = "No Authorizer is configured on the broker";
+        return Err(Refusal::new(ErrorCode::SecurityDisabled, message));
+    }
+    // A search of many ACLs would delay the other connections of this thread.
+    let (image, filter) = (ctx.metadata.image.clone(), acl_filter!(request));
+    let found = tasks::spawn_blocking(move || described_resources(&image.acls, &filter)).await;
+    let resources = found.map_err(|_| ErrorCode::UnknownServerError)?;
+    Ok(DescribeAclsResponse::default()
+        .with_resources(resources)
+        .into())
 }
 
-/// Refuses to create access control entries, which nothing would enforce.
+fn described_resources(acls: &AclIndex, filter: &AclFilter) -> Vec<DescribeAclsResource> {
+    let all = acls.iter().map(|(_, acl)| acl);
+    let mut selected: Vec<&Acl> = all.filter(|acl| filter.matches(acl)).collect();
+    selected.sort_unstable();
+    selected.dedup();
+    let description = |acl: &&Acl| {
+        AclDescription::default()
+            .with_principal(to_str_bytes(&acl.principal))
+            .with_host(to_str_bytes(&acl.host))
+            .with_operation(acl.operation.0)
+            .with_permission_type(acl.permission.0)
+    };
+    let resource = |acls: &[&Acl]| {
+        DescribeAclsResource::default()
+            .with_resource_type(acls[0].resource_type.0)
+            .with_resource_name(to_str_bytes(&acls[0].resource_name))
+            .with_pattern_type(acls[0].pattern_type.0)
+            .with_acls(acls.iter().map(description).collect())
+    };
+    let patterns = selected.chunk_by(|acl, next| acl.has_same_pattern(next));
+    patterns.map(resource).collect()
+}
+
+/// The handler of CreateAcls and DeleteAcls on a broker.
+pub(in crate::api) async fn forward<R: AclRequest>(
+    ctx: RequestContext,
+    request: Arc<R>,
+) -> Result<Reply<R::Response>, Refusal> {
+    if let Some(reply) = request.reject_unknown_code() {
+        return Ok(reply);
+    }
+    forward::forward(ctx, request).await
+}
+
+/// Creates ACLs. One that exists already counts as created.
 pub(in crate::api) async fn create(
-    ctx: NodeContext,
-    _: Arc<CreateAclsRequest>,
+    ctx: ControllerContext,
+    request: Arc<CreateAclsRequest>,
 ) -> Result<Reply<CreateAclsResponse>, Refusal> {
-    ctx.authorize_on_cluster(Operation::Alter)?;
-    Err(no_authorizer())
+    if let Some(reply) = request.reject_unknown_code() {
+        return Ok(reply);
+    }
+    authorize_change(&ctx)?;
+    let mut acls: Vec<Acl> = request.creations.iter().map(new_acl).collect();
+    refuse_filter_codes(&ctx, &acls)?;
+    let checks: Vec<_> = acls.iter().map(check_resource_name).collect();
+    acls.retain(|acl| check_resource_name(acl).is_ok());
+    let created = ctx.send_to_controller(CreateAcls { acls }).await;
+    let mut created = created.map(Vec::into_iter);
+    let results = checks.into_iter().map(|check| {
+        let result = check.and_then(|()| match &mut created {
+            Ok(results) => results.next().ok_or(ErrorCode::UnknownServerError)?,
+            Err(refusal) => Err(refusal.clone()),
+        });
+        result.map_or_else(|it| refused_creation(&it), |()| Default::default())
+    });
+    Ok(CreateAclsResponse::default()
+        .with_results(results.collect())
+        .into())
 }
 
-/// Refuses to delete access control entries, including those in metadata written by Kafka.
+fn new_acl(creation: &AclCreation) -> Acl {
+    Acl {
+        resource_type: ResourceType(creation.resource_type),
+        resource_name: creation.resource_name.to_string(),
+        pattern_type: PatternType(creation.resource_pattern_type),
+        principal: creation.principal.to_string(),
+        host: creation.host.to_string(),
+        operation: OperationCode(creation.operation),
+        permission: Permission(creation.permission_type),
+    }
+}
+
+/// Refuses the whole request if an ACL has a code that only filters may have. Kafka's response has no
+/// message, so the cause is logged.
+fn refuse_filter_codes(ctx: &NodeContext, acls: &[Acl]) -> Result<(), ErrorCode> {
+    static LIMIT: LazyLock<LogLimit> = LazyLock::new(LogLimit::default);
+    let is_filter = |acl: &Acl| {
+        acl.resource_type == ResourceType::ANY
+            || [PatternType::ANY, PatternType::MATCH].contains(&acl.pattern_type)
+            || acl.operation == OperationCode::ANY
+            || acl.permission == Permission::ANY
+    };
+    if !acls.iter().any(is_filter) {
+        return Ok(());
+    }
+    if let Some(line) = LIMIT.admit() {
+        let (peer, omitted) = (ctx.session.peer, line.omitted);
+        warn!(%peer, omitted, "a new ACL is refused, because only filters may contain ANY or MATCH");
+    }
+    Err(ErrorCode::UnknownServerError)
+}
+
+fn check_resource_name(acl: &Acl) -> Result<(), Refusal> {
+    if acl.resource_type == ResourceType::CLUSTER && acl.resource_name != CLUSTER_NAME {
+        let message = format!("The only valid name for the CLUSTER resource is {CLUSTER_NAME}");
+        return Err(invalid_request(message));
+    }
+    if acl.resource_name.is_empty() {
+        return Err(invalid_request("Invalid empty resource name"));
+    }
+    Ok(())
+}
+
+fn refused_creation(refusal: &Refusal) -> AclCreationResult {
+    AclCreationResult::default()
+        .with_error_code(refusal.code.code())
+        .with_error_message(specific_error_message(refusal))
+}
+
+/// Deletes the ACLs that filters select, and lists them for each filter.
 pub(in crate::api) async fn delete(
-    ctx: NodeContext,
-    _: Arc<DeleteAclsRequest>,
+    ctx: ControllerContext,
+    request: Arc<DeleteAclsRequest>,
 ) -> Result<Reply<DeleteAclsResponse>, Refusal> {
-    ctx.authorize_on_cluster(Operation::Alter)?;
-    Err(no_authorizer())
+    if let Some(reply) = request.reject_unknown_code() {
+        return Ok(reply);
+    }
+    authorize_change(&ctx)?;
+    let convert = |filter: &DeleteAclsFilter| acl_filter!(filter);
+    let filters = request.filters.iter().map(convert).collect();
+    let results = ctx.send_to_controller(DeleteAcls { filters }).await?;
+    let results = results.into_iter().map(|result| match result {
+        Ok(deleted) => DeleteAclsFilterResult::default()
+            .with_error_message(None)
+            .with_matching_acls(deleted.into_iter().map(deleted_acl).collect()),
+        Err(refusal) => refused_filter(&refusal),
+    });
+    Ok(DeleteAclsResponse::default()
+        .with_filter_results(results.collect())
+        .into())
 }
 
-fn no_authorizer() -> Refusal {
-    Refusal::new(ErrorCode::SecurityDisabled, "No Authorizer is configured.")
+fn deleted_acl(acl: Acl) -> DeleteAclsMatchingAcl {
+    DeleteAclsMatchingAcl::default()
+        .with_error_message(None)
+        .with_resource_type(acl.resource_type.0)
+        .with_resource_name(acl.resource_name.into())
+        .with_pattern_type(acl.pattern_type.0)
+        .with_principal(acl.principal.into())
+        .with_host(acl.host.into())
+        .with_operation(acl.operation.0)
+        .with_permission_type(acl.permission.0)
+}
+
+fn refused_filter(refusal: &Refusal) -> DeleteAclsFilterResult {
+    DeleteAclsFilterResult::default()
+        .with_error_code(refusal.code.code())
+        .with_error_message(specific_error_message(refusal))
+}
+
+/// Without an authorizer, nothing would enforce new ACLs, and anybody could delete stored ones.
+fn authorize_change(ctx: &NodeContext) -> Result<(), Refusal> {
+    ctx.authorize_on_cluster(Operation::Alter)?;
+    match ctx.node.authorizer {
+        Some(_) => Ok(()),
+        None => Err(Refusal::new(
+            ErrorCode::SecurityDisabled,
+            "No Authorizer is configured.",
+        )),
+    }
 }

@@ -217,6 +217,7 @@ pub(in crate::api) async fn describe(
     request: Arc<DescribeDelegationTokenRequest>,
 ) -> Result<Reply<DescribeDelegationTokenResponse>, Refusal> {
     check_client(&ctx)?;
+    ctx.require_acls(Operation::Describe)?;
     let secret = token::secret(ctx.node.options.startup_config());
     let secret = secret.ok_or(ErrorCode::DelegationTokenAuthDisabled)?;
     let owners: Option<HashSet<String>> = request.owners.as_ref().map(|owners| {
@@ -232,7 +233,7 @@ pub(in crate::api) async fn describe(
     let is_visible = |token: &DelegationTokenRecord| {
         token.principals().any(|it| it == client)
             || ctx.visible(Resource::DelegationToken(&token.token_id))
-            || ctx.may(Operation::DescribeTokens, Resource::User(&token.owner))
+            || ctx.may_quietly(Operation::DescribeTokens, Resource::User(&token.owner))
     };
     let tokens = ctx.image().tokens.sorted().into_iter();
     let tokens = tokens.filter(|token| is_requested(token) && is_visible(token));

@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 
 use crate::base::ProducerId;
 use crate::controller::requests::ProducerIdBlock;
+use crate::os::node_denial::NodeDenialLog;
 use crate::protocol::error::Refusal;
 
 /// The unused producer ids of this broker. The controller assigns them in blocks.
@@ -14,6 +15,7 @@ pub(crate) struct ProducerIdPool {
     block: Mutex<Range<i64>>,
     /// Locked while one task requests a new block, so that the others wait for it.
     refill: tokio::sync::Mutex<()>,
+    pub(in crate::api) denial: NodeDenialLog,
 }
 
 impl ProducerIdPool {

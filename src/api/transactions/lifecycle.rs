@@ -234,7 +234,7 @@ pub(in crate::api) async fn write_markers(
     ctx: RequestContext,
     request: Arc<WriteTxnMarkersRequest>,
 ) -> Result<Reply<WriteTxnMarkersResponse>, Refusal> {
-    if !ctx.may(Operation::Alter, Resource::Cluster) {
+    if !ctx.may_quietly(Operation::Alter, Resource::Cluster) {
         ctx.authorize_on_cluster(Operation::ClusterAction)?;
     }
     let mut all = Vec::new();

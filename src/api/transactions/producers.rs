@@ -105,7 +105,12 @@ impl RequestContext {
             .call(&request, ALLOCATION_TIMEOUT)
             .await;
         let response = response.map_err(|_| ErrorCode::RequestTimedOut)?;
-        ErrorCode::check(response.error_code)?;
+        let checked = ErrorCode::check(response.error_code);
+        if checked == Err(ErrorCode::ClusterAuthorizationFailed) {
+            let denial = &self.broker.producer_ids.denial;
+            denial.log("the controller", "no producer ids can be allocated");
+        }
+        checked?;
         Ok(ProducerIdBlock {
             first: ProducerId(response.producer_id_start.0),
             len: response.producer_id_len,
@@ -147,7 +152,7 @@ pub(in crate::api) async fn init_producer_id(
 ) -> Result<Reply<InitProducerIdResponse>, Refusal> {
     match &request.transactional_id {
         Some(id) => ctx.authorize(Operation::Write, Resource::TransactionalId(id))?,
-        None if ctx.may(Operation::IdempotentWrite, Resource::Cluster) => {}
+        None if ctx.may_quietly(Operation::IdempotentWrite, Resource::Cluster) => {}
         // Whoever may write to some topic may do so with idempotence (KIP-679).
         None if ctx.may(Operation::Write, Resource::AnyTopic) => {}
         None => return Err(ErrorCode::ClusterAuthorizationFailed.into()),

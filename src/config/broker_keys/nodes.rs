@@ -32,7 +32,8 @@ macro_rules! node_keys {
             "PLAINTEXT", OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), ReadOnly;
     /// The listeners that serve controllers. They do not serve clients.
     "controller.listener.names" controller_listener_names: Option<String> = Null, Any, ReadOnly;
-    /// The listeners that open before the authorizer is ready. Here all listeners open together.
+    /// The listeners that open before the authorizer is ready. Here these are always the
+    /// controller listeners.
     "early.start.listeners" early_start_listeners: Option<String> = Null, Any, ReadOnly, Inert;
     /// The controllers, each as `id@host:port`. A node without it and without
     /// `controller.listener.names` is a cluster of its own. The ids cannot change once there are several.

@@ -3,8 +3,8 @@
 macro_rules! security_keys {
     ($next:ident! $($others:tt)*) => { $next! { $($others)*
     // Authorization, principals, delegation tokens
-    /// The class that authorizes requests. This release checks no permissions: with a class, the
-    /// node starts only if every user would have all permissions.
+    /// The class that authorizes requests. `org.apache.kafka.metadata.authorizer.StandardAuthorizer`
+    /// enforces [ACLs](acls.md); other classes are not supported.
     "authorizer.class.name" authorizer_class_name: String = "", NonNullText, ReadOnly;
     /// The Java class that derives the principal of a connection.
     "principal.builder.class": Class =

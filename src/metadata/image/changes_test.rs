@@ -8,7 +8,7 @@ use crate::metadata::image::brokers::{BrokerRegistration, ControllerRegistration
 use crate::metadata::image::configs::DynamicOptions;
 use crate::metadata::image::features::Features;
 use crate::metadata::image::quotas::Quotas;
-use crate::metadata::image::security::{Acls, Scram, Tokens};
+use crate::metadata::image::security::{Scram, Tokens};
 use crate::metadata::image::tests::image_from_records;
 use crate::metadata::image::topics::{Partition, Topic};
 use crate::metadata::record::{
@@ -20,6 +20,7 @@ use crate::metadata::record::{
     UnfenceBrokerRecord, UnregisterBrokerRecord, UserScramCredentialRecord,
 };
 use crate::os::random::TestRng;
+use crate::security::acl::AclIndex;
 
 /// The state that a subscriber keeps.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -32,7 +33,7 @@ struct Subscriber {
     features: Features,
     quotas: Quotas,
     next_producer_id: Option<ProducerId>,
-    acls: Acls,
+    acls: AclIndex,
     scram: Scram,
     tokens: Tokens,
 }

@@ -8,12 +8,14 @@
 //! - `configs`: dynamic options by resource
 //! - `features`: finalized feature levels
 //! - `quotas`: client quotas
-//! - `security`: ACLs, SCRAM credentials, delegation tokens
+//! - `acls`: the records of ACLs
+//! - `security`: SCRAM credentials, delegation tokens
 //! - `changes`: the parts of the image that a batch of records changed
 //! - `difference`: the changes between two images
 //! - `changed_keys`: compares two versions of a map
 //! - `error`: why a record cannot be replayed
 
+pub(crate) mod acls;
 pub(crate) mod brokers;
 mod changed_keys;
 pub(crate) mod changes;
@@ -30,11 +32,12 @@ use self::changes::Changes;
 use self::configs::Configs;
 use self::features::Features;
 use self::quotas::Quotas;
-use self::security::{Acls, Scram, Tokens};
+use self::security::{Scram, Tokens};
 use self::topics::Topics;
 use crate::base::{NodeId, ProducerId, TopicId};
 use crate::metadata::record::{ProducerIdsRecord, Record};
 use crate::metadata::version::MetadataVersion;
+use crate::security::acl::AclIndex;
 
 pub(crate) use self::error::ReplayError;
 
@@ -49,7 +52,7 @@ pub(crate) struct MetadataImage {
     pub(crate) quotas: Quotas,
     /// The first producer id that is not yet allocated; `None` before the first allocation.
     pub(crate) next_producer_id: Option<ProducerId>,
-    pub(crate) acls: Acls,
+    pub(crate) acls: AclIndex,
     pub(crate) scram: Scram,
     pub(crate) tokens: Tokens,
     /// The records of the open metadata transaction (KIP-868), which take effect when it ends.
@@ -123,7 +126,7 @@ impl MetadataImage {
                 next_producer_id,
             }));
         }
-        self.acls.append_records(&mut out);
+        acls::append_records(&self.acls, &mut out);
         self.scram.append_records(&mut out);
         self.tokens.append_records(&mut out);
         out
@@ -152,8 +155,8 @@ impl MetadataImage {
             Record::FeatureLevel(body) => self.features.set_level(&body.name, body.feature_level),
             Record::ClientQuota(body) => self.quotas.apply_quota_record(body),
             Record::ProducerIds(body) => self.next_producer_id = Some(body.next_producer_id),
-            Record::AccessControlEntry(body) => self.acls.add_acl(body),
-            Record::RemoveAccessControlEntry(body) => self.acls.remove_acl(body.id),
+            Record::AccessControlEntry(body) => acls::add_acl(&mut self.acls, body),
+            Record::RemoveAccessControlEntry(body) => self.acls.remove(body.id),
             Record::UserScramCredential(body) => self.scram.set_credential(body),
             Record::RemoveUserScramCredential(body) => {
                 self.scram.remove_credential(&body.name, body.mechanism);

@@ -1,16 +1,9 @@
-//! Access control entries, SCRAM credentials and delegation tokens, stored as metadata records.
+//! SCRAM credentials and delegation tokens, stored as metadata records.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use crate::base::Uuid;
-use crate::metadata::record::{
-    AccessControlEntryRecord, DelegationTokenRecord, Record, UserScramCredentialRecord,
-};
-
-/// All access control entries by id.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Acls(Arc<HashMap<Uuid, Arc<AccessControlEntryRecord>>>);
+use crate::metadata::record::{DelegationTokenRecord, Record, UserScramCredentialRecord};
 
 /// All SCRAM credentials by mechanism and user name.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -19,33 +12,6 @@ pub(crate) struct Scram(Arc<BTreeMap<(i8, String), Arc<UserScramCredentialRecord
 /// All delegation tokens by token id.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Tokens(Arc<HashMap<String, Arc<DelegationTokenRecord>>>);
-
-impl Acls {
-    /// All access control entries, sorted by id.
-    pub(crate) fn sorted(&self) -> Vec<&Arc<AccessControlEntryRecord>> {
-        let mut all: Vec<_> = self.0.values().collect();
-        all.sort_by_key(|entry| entry.id);
-        all
-    }
-
-    /// All access control entries, in arbitrary order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<AccessControlEntryRecord>> {
-        self.0.values()
-    }
-
-    pub(super) fn add_acl(&mut self, record: &AccessControlEntryRecord) {
-        Arc::make_mut(&mut self.0).insert(record.id, Arc::new(record.clone()));
-    }
-
-    pub(super) fn remove_acl(&mut self, id: Uuid) {
-        Arc::make_mut(&mut self.0).remove(&id);
-    }
-
-    pub(super) fn append_records(&self, out: &mut Vec<Record>) {
-        let entries = self.sorted().into_iter();
-        out.extend(entries.map(|entry| Record::AccessControlEntry(entry.as_ref().clone())));
-    }
-}
 
 impl Scram {
     /// All SCRAM credentials, sorted by mechanism and user name.

@@ -17,6 +17,7 @@ use crate::base::{LeaderEpoch, NodeId, Uuid};
 use crate::client::{ClientError, Connection, HostAndPort};
 use crate::metadata::names::CLUSTER_METADATA_TOPIC;
 use crate::os::clock;
+use crate::os::node_denial::NodeDenialLog;
 use crate::protocol::error::ErrorCode;
 use crate::quorum::fault::Fault;
 use crate::quorum::fetches::FETCH_BYTES_MAX;
@@ -39,6 +40,7 @@ pub(crate) struct Observer {
     /// The number of failures since the last successful fetch.
     failures: u32,
     has_fetched: bool,
+    denial: NodeDenialLog,
 }
 
 /// Why the observer stops fetching from a controller.
@@ -65,6 +67,7 @@ impl Observer {
             epoch,
             failures: 0,
             has_fetched: false,
+            denial: NodeDenialLog::default(),
         }
     }
 
@@ -106,7 +109,13 @@ impl Observer {
                 | FetchInterruption::Refused(_)
                 | FetchInterruption::Invalid(_)
                 | FetchInterruption::Connection(_) => {
-                    if self.failures.is_multiple_of(FAILURES_PER_WARNING) {
+                    if let FetchInterruption::Refused(ErrorCode::ClusterAuthorizationFailed) =
+                        interruption
+                    {
+                        let controller = format_args!("the controller at {address}");
+                        self.denial
+                            .log(controller, "the metadata log cannot be fetched");
+                    } else if self.failures.is_multiple_of(FAILURES_PER_WARNING) {
                         warn!(controller = %address, "cannot fetch the metadata log: {interruption}");
                     }
                     self.failures += 1;

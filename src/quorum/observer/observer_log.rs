@@ -55,6 +55,10 @@ impl ObserverLog {
         for batch in batches {
             self.shared.log.lock().append(batch.bytes())?;
         }
+        // A new leader of Apache Kafka reports -1 until its first commit.
+        if high_watermark > 0 {
+            self.shared.record_leader_commit(high_watermark);
+        }
         self.apply_until(high_watermark)?;
         if !batches.is_empty() {
             // A start accepts damage only in the last append.

@@ -207,6 +207,8 @@ async fn publish_leadership(running: &RunningVoter) -> Result<(), Fault> {
         let applied = *running.shared.applied_leader.borrow();
         if applied == (ElectedLeader { leader, epoch }) {
             open_proposal_queue(running, epoch).await?;
+            let committed = *running.shared.high_watermark.borrow();
+            running.shared.record_leader_commit(committed);
         } else {
             next.leader = None;
         }

@@ -225,6 +225,7 @@ impl VoterRequests<'_> {
         let has_all_committed = append.leader_commit.is_some()
             && request.committed.epoch == request.vote.epoch
             && last >= append.leader_commit;
+        let committed = append.leader_commit;
         let response = self.raft.append_entries(append).await;
         let response = response.map_err(consensus_fault)?;
         if response == AppendEntriesResponse::Success && last.is_some() {
@@ -235,6 +236,8 @@ impl VoterRequests<'_> {
             self.adopt_origin(&request.header)?;
             if has_all_committed {
                 self.shared.voter_state.lock().caught_up()?;
+                let end = committed.and_then(|id| self.shared.log.lock().end_offset_of(id.index));
+                self.shared.record_leader_commit(end.unwrap_or(i64::MAX));
             }
         }
         Ok(response)

@@ -23,6 +23,7 @@ use crate::base::{Backoff, LeaderEpoch, NodeId};
 use crate::client::{Connection, NodeConnector};
 use crate::metadata::version::MetadataVersion;
 use crate::os::clock;
+use crate::os::node_denial::NodeDenialLog;
 use crate::protocol::follower_fetch::{self, Fetched, FollowerPosition, FollowerSession};
 use crate::replica::changed_partitions::PartitionKey;
 use crate::replica::fault::FollowerFault;
@@ -75,6 +76,7 @@ pub(super) struct Fetcher {
     backoff: Backoff,
     /// Since when the connection has served no partition.
     refused_since: Option<Instant>,
+    denial: NodeDenialLog,
 }
 
 struct Followed {
@@ -112,6 +114,7 @@ impl Fetcher {
             session: FollowerSession::default(),
             backoff: BACKOFF,
             refused_since: None,
+            denial: NodeDenialLog::default(),
         }
     }
 
@@ -294,6 +297,9 @@ impl Fetcher {
                     self.truncate(key, truncation).await;
                 }
                 Fetched::OutOfRange => out_of_range.push(key),
+                Fetched::Refused(code) if follower_fetch::is_denial(code) => {
+                    self.record_denial(key)
+                }
                 Fetched::Refused(code) => self.record_result(key, Err(code)),
             }
             if writes.len() == CONCURRENT_WRITES_MAX
@@ -341,6 +347,15 @@ impl Fetcher {
         let truncated = run_blocking(move || manager.truncate(&partition, &position, truncation));
         let truncated = truncated.await;
         self.record_result(key, truncated);
+    }
+
+    /// Delays a partition. The leader denies all partitions alike, so one log line stands for all.
+    fn record_denial(&mut self, key: PartitionKey) {
+        if let Some(followed) = self.partitions.get_mut(&key) {
+            followed.state.fail(self.config.backoff_max, clock::now());
+        }
+        let leader = format_args!("broker {}", self.id.leader);
+        self.denial.log(leader, "partitions cannot be replicated");
     }
 
     /// Reads the new position of a partition, and delays the partition after a failure.

@@ -37,9 +37,6 @@ const ON_PURPOSE: &[(&str, &str)] = &[
     ),
 ];
 
-/// The prefix of probes of access control lists, which were recorded with an authorizer.
-const WITH_AUTHORIZER: &str = "quotas-scram-acls/acl";
-
 /// The APIs that Barnabas does not serve, whose probes are skipped.
 const MISSING_APIS: &[&str] = &[
     "AddRaftVoter",
@@ -56,7 +53,7 @@ const MISSING_APIS: &[&str] = &[
 ];
 
 /// The number of probes that Barnabas matches. A skipped step also skips those that depend on it.
-const MATCHES: usize = 1003;
+const MATCHES: usize = 1027;
 
 /// The scenarios that race with short timeouts or pauses in the recording, which a stall can outlast.
 const TIMED: &[&str] = &[
@@ -136,7 +133,6 @@ impl Tally {
         let name = entry.name();
         // Apache Kafka itself must match every recording, which shows that the comparison is right.
         let on_purpose = match kind {
-            BrokerKind::Barnabas if name.starts_with(WITH_AUTHORIZER) => return,
             BrokerKind::Barnabas => ON_PURPOSE,
             BrokerKind::ApacheKafka => &[],
         };

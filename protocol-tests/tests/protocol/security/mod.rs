@@ -1,5 +1,6 @@
 //! TLS, key stores, and requests for security features.
 
+mod acls_are_enforced;
 mod clients_keep_to_their_quotas;
 mod clients_use_tls;
 mod key_stores_are_used_and_renewed;

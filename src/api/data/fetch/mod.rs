@@ -128,7 +128,7 @@ fn is_from_broker(ctx: &RequestContext, request: &FetchRequest) -> bool {
     };
     id != ctx.node.node_id
         && ctx.image().brokers.registration(id).is_some()
-        && ctx.may(Operation::ClusterAction, Resource::Cluster)
+        && ctx.may_quietly(Operation::ClusterAction, Resource::Cluster)
 }
 
 impl PendingFetch {

@@ -121,30 +121,42 @@ pub(super) fn resolve_partitions(
     client: FetchClient,
     requested: Vec<RequestedPartition>,
 ) -> Vec<ResolvedPartition> {
-    let resolved = requested.into_iter().map(|requested| ResolvedPartition {
-        replica: find_replica(ctx, client, &requested),
-        requested,
-    });
-    let mut partitions: Vec<ResolvedPartition> = resolved.collect();
+    let mut partitions: Vec<ResolvedPartition> = Vec::with_capacity(requested.len());
+    let mut is_allowed = true;
+    for requested in requested {
+        // One decision and one log line serve all partitions of a topic, or of a follower.
+        let is_decided = ctx.node.authorizer.is_none()
+            || partitions.last().is_some_and(|previous| {
+                client.is_follower() || previous.requested.topic_name == requested.topic_name
+            });
+        if !is_decided {
+            is_allowed = may_fetch(ctx, client, &requested);
+        }
+        let replica = match is_allowed {
+            true => find_replica(ctx, &requested),
+            false => Err(ErrorCode::TopicAuthorizationFailed),
+        };
+        partitions.push(ResolvedPartition { requested, replica });
+    }
     partitions.sort_by_key(ResolvedPartition::is_refused);
     partitions
 }
 
+fn may_fetch(ctx: &RequestContext, client: FetchClient, requested: &RequestedPartition) -> bool {
+    if client.is_follower() {
+        return ctx.may(Operation::ClusterAction, Resource::Cluster);
+    }
+    let name = requested.topic_name.as_deref();
+    name.is_none_or(|name| ctx.may(Operation::Read, Resource::Topic(name)))
+}
+
 fn find_replica(
     ctx: &RequestContext,
-    client: FetchClient,
     requested: &RequestedPartition,
 ) -> Result<Arc<Partition>, ErrorCode> {
-    let is_follower = client.is_follower();
-    if is_follower && !ctx.may(Operation::ClusterAction, Resource::Cluster) {
-        return Err(ErrorCode::TopicAuthorizationFailed);
-    }
     let Some(name) = &requested.topic_name else {
         return Err(ErrorCode::UnknownTopicId);
     };
-    if !is_follower {
-        ctx.authorize(Operation::Read, Resource::Topic(name))?;
-    }
     let index = requested.key.index;
     let topic = ctx.image().topics.topic_by_name(name);
     let topic = topic

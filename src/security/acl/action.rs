@@ -1,48 +1,36 @@
 //! The vocabulary of access control: operations, and the resources that they apply to.
 
+use super::binding::CLUSTER_NAME;
+use super::codes::{OperationCode, ResourceType};
 use crate::protocol::error::ErrorCode;
 
-/// What a client wants to do with a resource (org.apache.kafka.common.acl.AclOperation). The
-/// numbers are Kafka's codes.
+/// What a client wants to do with a resource (org.apache.kafka.common.acl.AclOperation).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(i8)]
 pub(crate) enum Operation {
-    Read = 3,
-    Write = 4,
-    Create = 5,
-    Delete = 6,
-    Alter = 7,
-    Describe = 8,
-    ClusterAction = 9,
-    DescribeConfigs = 10,
-    AlterConfigs = 11,
-    IdempotentWrite = 12,
-    CreateTokens = 13,
-    DescribeTokens = 14,
-    TwoPhaseCommit = 15,
+    Read = OperationCode::READ.0,
+    Write = OperationCode::WRITE.0,
+    Create = OperationCode::CREATE.0,
+    Delete = OperationCode::DELETE.0,
+    Alter = OperationCode::ALTER.0,
+    Describe = OperationCode::DESCRIBE.0,
+    ClusterAction = OperationCode::CLUSTER_ACTION.0,
+    DescribeConfigs = OperationCode::DESCRIBE_CONFIGS.0,
+    AlterConfigs = OperationCode::ALTER_CONFIGS.0,
+    IdempotentWrite = OperationCode::IDEMPOTENT_WRITE.0,
+    CreateTokens = OperationCode::CREATE_TOKENS.0,
+    DescribeTokens = OperationCode::DESCRIBE_TOKENS.0,
+    TwoPhaseCommit = OperationCode::TWO_PHASE_COMMIT.0,
 }
 
 impl Operation {
-    /// The name in Kafka's messages and tools.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Read => "READ",
-            Self::Write => "WRITE",
-            Self::Create => "CREATE",
-            Self::Delete => "DELETE",
-            Self::Alter => "ALTER",
-            Self::Describe => "DESCRIBE",
-            Self::ClusterAction => "CLUSTER_ACTION",
-            Self::DescribeConfigs => "DESCRIBE_CONFIGS",
-            Self::AlterConfigs => "ALTER_CONFIGS",
-            Self::IdempotentWrite => "IDEMPOTENT_WRITE",
-            Self::CreateTokens => "CREATE_TOKENS",
-            Self::DescribeTokens => "DESCRIBE_TOKENS",
-            Self::TwoPhaseCommit => "TWO_PHASE_COMMIT",
-        }
+    /// The code in ACLs, which prints as the name in Kafka's messages and tools.
+    pub(crate) fn code(self) -> OperationCode {
+        OperationCode(self as i8)
     }
 
     /// The bit of the operation in fields for authorized operations.
-    pub(crate) fn bit(self) -> i32 {
+    pub(crate) const fn bit(self) -> i32 {
         1 << self as i32
     }
 }
@@ -51,8 +39,8 @@ impl Operation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Resource<'a> {
     Topic(&'a str),
-    /// Some topic, whichever. A client with permission for at least one name has it, whether or not
-    /// that topic exists (Authorizer.authorizeByResourceType).
+    /// Some topic, whichever. A client that may write to at least one name may write to it, whether
+    /// or not that topic exists (Authorizer.authorizeByResourceType). No API needs another operation.
     AnyTopic,
     Group(&'a str),
     Cluster,
@@ -63,7 +51,20 @@ pub(crate) enum Resource<'a> {
     User(&'a str),
 }
 
-impl Resource<'_> {
+impl<'a> Resource<'a> {
+    /// The type and the name by which ACLs refer to the resource.
+    pub(crate) fn type_and_name(self) -> (ResourceType, &'a str) {
+        match self {
+            Self::Topic(name) => (ResourceType::TOPIC, name),
+            Self::AnyTopic => (ResourceType::ANY, ""),
+            Self::Group(id) => (ResourceType::GROUP, id),
+            Self::Cluster => (ResourceType::CLUSTER, CLUSTER_NAME),
+            Self::TransactionalId(id) => (ResourceType::TRANSACTIONAL_ID, id),
+            Self::DelegationToken(id) => (ResourceType::DELEGATION_TOKEN, id),
+            Self::User(principal) => (ResourceType::USER, principal),
+        }
+    }
+
     /// The operations that exist for this type of resource (AclEntry.supportedOperations).
     pub(crate) fn operations(self) -> &'static [Operation] {
         match self {

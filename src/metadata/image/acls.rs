@@ -1,0 +1,38 @@
+//! Converts between ACLs and their metadata records.
+
+use crate::base::Uuid;
+use crate::metadata::record::{AccessControlEntryRecord, Record};
+use crate::security::acl::{Acl, AclIndex, OperationCode, PatternType, Permission, ResourceType};
+
+/// The record that creates an ACL.
+pub(crate) fn acl_record(id: Uuid, acl: Acl) -> Record {
+    Record::AccessControlEntry(AccessControlEntryRecord {
+        id,
+        resource_type: acl.resource_type.0,
+        resource_name: acl.resource_name,
+        pattern_type: acl.pattern_type.0,
+        principal: acl.principal,
+        host: acl.host,
+        operation: acl.operation.0,
+        permission_type: acl.permission.0,
+    })
+}
+
+pub(super) fn add_acl(acls: &mut AclIndex, record: &AccessControlEntryRecord) {
+    let acl = Acl {
+        resource_type: ResourceType(record.resource_type),
+        resource_name: record.resource_name.clone(),
+        pattern_type: PatternType(record.pattern_type),
+        principal: record.principal.clone(),
+        host: record.host.clone(),
+        operation: OperationCode(record.operation),
+        permission: Permission(record.permission_type),
+    };
+    acls.insert(record.id, acl);
+}
+
+pub(super) fn append_records(acls: &AclIndex, out: &mut Vec<Record>) {
+    let mut all: Vec<_> = acls.iter().collect();
+    all.sort_unstable_by_key(|(id, _)| *id);
+    out.extend(all.into_iter().map(|(id, acl)| acl_record(id, acl.clone())));
+}

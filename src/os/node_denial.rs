@@ -1,0 +1,31 @@
+//! Logs that another node denies the requests of this one, which repeats them many times a second.
+
+use std::fmt::Display;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tracing::warn;
+
+use super::clock;
+
+const INTERVAL: Duration = Duration::from_secs(60);
+
+/// The time of the last warning about one kind of request.
+#[derive(Debug, Default)]
+pub(crate) struct NodeDenialLog(Mutex<Option<Instant>>);
+
+impl NodeDenialLog {
+    /// Logs the consequence of a denial and the way out, at most once a minute.
+    pub(crate) fn log(&self, receiver: impl Display, consequence: &str) {
+        let (now, mut logged) = (clock::now(), self.0.lock());
+        if logged.is_some_and(|at| now < at + INTERVAL) {
+            return;
+        }
+        *logged = Some(now);
+        drop(logged);
+        warn!(
+            "{consequence}, because {receiver} denies this node the operation ClusterAction; add \
+             the principal of this node to super.users there, or allow it in an ACL on the cluster"
+        );
+    }
+}

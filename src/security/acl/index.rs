@@ -1,0 +1,362 @@
+//! All ACLs of a cluster, arranged so that the cost of a decision does not grow with their number.
+//!
+//! The index is part of the metadata image. A clone shares all its data, and a change copies only a
+//! few shards, so requests keep deciding with the image that they began with. Reading takes no lock
+//! and allocates nothing. Super users and resources without ACLs are left to the authorizer.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::action::{Operation, Resource};
+use super::binding::{Acl, WILDCARD, java_address};
+use super::codes::{OperationCode, PatternType, Permission, ResourceType};
+use super::shared_map::{SharedMap, hash_of};
+use crate::base::Uuid;
+use crate::security::principal::Principal;
+
+/// The ACLs of a cluster by their ids.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct AclIndex {
+    /// Differs between any two indexes of this process that differ; 0 before the first ACL.
+    version: u64,
+    by_id: SharedMap<Uuid, Arc<Entry>>,
+    /// The ACLs by the hash of their [`Scope`].
+    by_scope: SharedMap<u64, Vec<Arc<Entry>>>,
+    /// The number of ACLs with a resource name, for each [`Pattern::kind`].
+    patterns: SharedMap<Arc<str>, [u32; PATTERN_KINDS]>,
+    /// The number of prefixed ACLs for each length. Other prefixes of a name need no lookup.
+    prefix_lengths: Arc<BTreeMap<(ResourceType, usize), u32>>,
+    /// The ACLs that allow writing to topics, by the hash of their principal.
+    topic_writers: SharedMap<u64, Arc<BTreeMap<Uuid, Arc<Entry>>>>,
+}
+
+/// The client that a decision is about.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Requester<'a> {
+    pub(crate) principal: &'a Principal,
+    /// The address in its canonical form: an IPv4 client of an IPv6 socket has its IPv4 address.
+    pub(crate) host: IpAddr,
+}
+
+/// What the ACLs of a resource say about one client. The fields consist of [`Operation::bit`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Grants {
+    pub(crate) allowed: i32,
+    pub(crate) denied: i32,
+    /// Whether any ACL applies to the resource, for whichever client.
+    pub(crate) has_acls: bool,
+}
+
+#[derive(Debug, PartialEq)]
+struct Entry {
+    id: Uuid,
+    acl: Acl,
+    /// The only address that the host of the ACL matches.
+    address: Option<IpAddr>,
+}
+
+/// The resources and the clients that an ACL is about.
+#[derive(Clone, Copy, PartialEq, Hash)]
+struct Scope<'a> {
+    pattern: Pattern<'a>,
+    principal: TypeAndName<'a>,
+    host: Host<'a>,
+}
+
+type TypeAndName<'a> = (&'a str, &'a str);
+
+#[derive(Clone, Copy, PartialEq, Hash)]
+struct Pattern<'a> {
+    resource_type: ResourceType,
+    is_prefix: bool,
+    name: &'a str,
+}
+
+#[derive(Clone, Copy, PartialEq, Hash)]
+enum Host<'a> {
+    Address(IpAddr),
+    /// The wildcard, or text that matches no client, such as a host name.
+    Text(&'a str),
+}
+
+impl AclIndex {
+    /// Adds an ACL, in place of the one that has its id.
+    pub(crate) fn insert(&mut self, id: Uuid, acl: Acl) {
+        self.remove(id);
+        let address = matched_address(&acl.host);
+        let entry = Arc::new(Entry { id, acl, address });
+        let scope = entry.scope();
+        let key = hash_of(scope);
+        let in_scope = self.by_scope.shard_mut(&key).entry(key).or_default();
+        in_scope.push(entry.clone());
+        if entry.allows_writing_to_topics() {
+            let key = hash_of(scope.principal);
+            let of_principal = self.topic_writers.shard_mut(&key).entry(key).or_default();
+            Arc::make_mut(of_principal).insert(id, entry.clone());
+        }
+        self.count(scope.pattern, 1);
+        self.by_id.shard_mut(&id).insert(id, entry);
+        self.version = next_version();
+    }
+
+    pub(crate) fn remove(&mut self, id: Uuid) {
+        let Some(entry) = self.by_id.get(&id).cloned() else {
+            return;
+        };
+        self.by_id.shard_mut(&id).remove(&id);
+        let scope = entry.scope();
+        let key = hash_of(scope);
+        let shard = self.by_scope.shard_mut(&key);
+        let in_scope = shard.entry(key).or_default();
+        in_scope.retain(|other| other.id != id);
+        if in_scope.is_empty() {
+            shard.remove(&key);
+        }
+        if entry.allows_writing_to_topics() {
+            let key = hash_of(scope.principal);
+            let shard = self.topic_writers.shard_mut(&key);
+            let of_principal = Arc::make_mut(shard.entry(key).or_default());
+            of_principal.remove(&id);
+            if of_principal.is_empty() {
+                shard.remove(&key);
+            }
+        }
+        self.count(scope.pattern, -1);
+        self.version = next_version();
+    }
+
+    /// All ACLs with their ids, in arbitrary order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Uuid, &Acl)> {
+        self.by_id.values().map(|entry| (entry.id, &entry.acl))
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.by_id.len()
+    }
+
+    /// Whether an equal ACL exists, under whichever id.
+    pub(crate) fn contains(&self, acl: &Acl) -> bool {
+        let scope = Scope::of(acl, matched_address(&acl.host));
+        self.entries_in(scope).any(|entry| entry.acl == *acl)
+    }
+
+    pub(super) fn version(&self) -> u64 {
+        self.version
+    }
+
+    /// Combines all ACLs that apply to a resource (StandardAuthorizerData.findAclRule).
+    pub(super) fn grants(&self, requester: Requester<'_>, resource: Resource<'_>) -> Grants {
+        if resource == Resource::AnyTopic {
+            return self.grants_on_any_topic(requester);
+        }
+        let (resource_type, name) = resource.type_and_name();
+        let literals = [name, WILDCARD].map(|name| Pattern::literal(resource_type, name));
+        let prefixes = self.prefixes_of(resource_type, name);
+        self.grants_of(requester, literals.into_iter().chain(prefixes))
+    }
+
+    /// Allows writing if a Deny does not cover all names of some Allow. Like Kafka, it also tries
+    /// one fixed name, which decides whether `allow.everyone.if.no.acl.found` applies
+    /// (Authorizer.authorizeByResourceType).
+    fn grants_on_any_topic(&self, requester: Requester<'_>) -> Grants {
+        let write = Operation::Write.bit();
+        let wildcard = Pattern::literal(ResourceType::TOPIC, WILDCARD);
+        let is_denied = |grants: Grants| grants.denied & write != 0;
+        let is_effective = |allowing: Pattern<'_>| {
+            let prefixes = self.prefixes_of(ResourceType::TOPIC, allowing.name);
+            let covering = prefixes.chain([allowing]);
+            allowing == wildcard || !is_denied(self.grants_of(requester, covering))
+        };
+        let mut allowing = requester.principals().into_iter().flat_map(|principal| {
+            let entries = self.topic_writers.get(&hash_of(principal)).into_iter();
+            let scopes = entries.flat_map(|it| it.values()).map(|it| it.scope());
+            scopes
+                .filter(move |it| it.principal == principal && requester.hosts().contains(&it.host))
+        });
+        let is_allowed = !is_denied(self.grants_of(requester, [wildcard].into_iter()))
+            && allowing.any(|scope| is_effective(scope.pattern));
+        Grants {
+            allowed: if is_allowed { write } else { 0 },
+            denied: 0,
+            has_acls: self.grants(requester, Resource::Topic("hardcode")).has_acls,
+        }
+    }
+
+    fn grants_of<'a>(
+        &self,
+        requester: Requester<'_>,
+        patterns: impl Iterator<Item = Pattern<'a>>,
+    ) -> Grants {
+        let mut grants = Grants::default();
+        for pattern in patterns.filter(|pattern| self.has_acls(*pattern)) {
+            grants.has_acls = true;
+            for principal in requester.principals() {
+                for host in requester.hosts() {
+                    let scope = Scope {
+                        pattern,
+                        principal,
+                        host,
+                    };
+                    self.entries_in(scope).for_each(|it| grants.add(&it.acl));
+                }
+            }
+        }
+        grants
+    }
+
+    /// The prefixes of a name that are as long as that of some ACL.
+    fn prefixes_of<'a>(
+        &self,
+        resource_type: ResourceType,
+        name: &'a str,
+    ) -> impl Iterator<Item = Pattern<'a>> {
+        let lengths = (resource_type, 0)..=(resource_type, name.len());
+        let lengths = self.prefix_lengths.range(lengths);
+        lengths.filter_map(move |((_, len), _)| {
+            Some(Pattern {
+                resource_type,
+                is_prefix: true,
+                name: name.get(..*len)?,
+            })
+        })
+    }
+
+    fn has_acls(&self, pattern: Pattern<'_>) -> bool {
+        let counts = self.patterns.get(pattern.name).zip(pattern.kind());
+        counts.is_some_and(|(counts, kind)| counts[kind] > 0)
+    }
+
+    fn entries_in(&self, scope: Scope<'_>) -> impl Iterator<Item = &Arc<Entry>> {
+        let entries = self.by_scope.get(&hash_of(scope)).into_iter().flatten();
+        entries.filter(move |entry| entry.scope() == scope)
+    }
+
+    /// Counts an added or a removed ACL, and forgets what no ACL uses any more.
+    fn count(&mut self, pattern: Pattern<'_>, change: i32) {
+        let Some(kind) = pattern.kind() else { return };
+        let shard = self.patterns.shard_mut(pattern.name);
+        let counts = shard.entry(pattern.name.into()).or_default();
+        counts[kind] = counts[kind].saturating_add_signed(change);
+        if *counts == [0; PATTERN_KINDS] {
+            shard.remove(pattern.name);
+        }
+        if pattern.is_prefix {
+            let key = (pattern.resource_type, pattern.name.len());
+            let lengths = Arc::make_mut(&mut self.prefix_lengths);
+            let count = lengths.entry(key).or_default();
+            *count = count.saturating_add_signed(change);
+            if *count == 0 {
+                lengths.remove(&key);
+            }
+        }
+    }
+
+    /// The number of keys in all maps.
+    #[cfg(test)]
+    pub(super) fn key_count(&self) -> usize {
+        let of_patterns = self.patterns.len() + self.prefix_lengths.len();
+        self.by_id.len() + self.by_scope.len() + self.topic_writers.len() + of_patterns
+    }
+}
+
+impl PartialEq for AclIndex {
+    fn eq(&self, other: &Self) -> bool {
+        let is_in_other = |entry: &Arc<Entry>| other.by_id.get(&entry.id) == Some(entry);
+        self.version == other.version
+            || (self.len() == other.len() && self.by_id.values().all(is_in_other))
+    }
+}
+
+impl<'a> Requester<'a> {
+    /// The principals in ACLs that match this client. `User:*` matches principals of every type.
+    fn principals(self) -> [TypeAndName<'a>; 2] {
+        let own = (self.principal.kind(), self.principal.name());
+        [own, ("User", WILDCARD)]
+    }
+
+    fn hosts(self) -> [Host<'static>; 2] {
+        [Host::Address(self.host), Host::Text(WILDCARD)]
+    }
+}
+
+impl Grants {
+    /// Adds an ACL that matches the client. Only an Allow implies further operations.
+    fn add(&mut self, acl: &Acl) {
+        let own = match acl.operation {
+            OperationCode::ALL => !0,
+            OperationCode(code @ 0..31) => 1 << code,
+            _ => 0,
+        };
+        let implied = match acl.operation {
+            OperationCode::READ
+            | OperationCode::WRITE
+            | OperationCode::DELETE
+            | OperationCode::ALTER => Operation::Describe.bit(),
+            OperationCode::ALTER_CONFIGS => Operation::DescribeConfigs.bit(),
+            _ => 0,
+        };
+        match acl.permission {
+            Permission::ALLOW => self.allowed |= own | implied,
+            _ => self.denied |= own,
+        }
+    }
+}
+
+impl Entry {
+    fn scope(&self) -> Scope<'_> {
+        Scope::of(&self.acl, self.address)
+    }
+
+    fn allows_writing_to_topics(&self) -> bool {
+        (self.acl.resource_type, self.acl.permission) == (ResourceType::TOPIC, Permission::ALLOW)
+            && [OperationCode::WRITE, OperationCode::ALL].contains(&self.acl.operation)
+    }
+}
+
+impl<'a> Scope<'a> {
+    fn of(acl: &'a Acl, address: Option<IpAddr>) -> Self {
+        let principal = acl.principal.split_once(':');
+        Self {
+            pattern: Pattern {
+                resource_type: acl.resource_type,
+                is_prefix: acl.pattern_type != PatternType::LITERAL,
+                name: &acl.resource_name,
+            },
+            // A log may contain a principal without a type, which matches no client.
+            principal: principal.unwrap_or(("", &acl.principal)),
+            host: address.map_or(Host::Text(&acl.host), Host::Address),
+        }
+    }
+}
+
+/// Each type of resource has literal and prefixed patterns.
+const PATTERN_KINDS: usize = 2 * (ResourceType::NAMED.len() + 1);
+
+impl<'a> Pattern<'a> {
+    fn literal(resource_type: ResourceType, name: &'a str) -> Self {
+        Self {
+            resource_type,
+            is_prefix: false,
+            name,
+        }
+    }
+
+    /// A number for the type of resource and of pattern; `None` for a resource of a later Kafka.
+    fn kind(self) -> Option<usize> {
+        let kind = 2 * usize::try_from(self.resource_type.0).ok()? + usize::from(self.is_prefix);
+        (kind < PATTERN_KINDS).then_some(kind)
+    }
+}
+
+/// Kafka compares texts, so other spellings of an address match no client.
+fn matched_address(host: &str) -> Option<IpAddr> {
+    let address = host.parse().ok();
+    address.filter(|address| java_address(*address) == host)
+}
+
+fn next_version() -> u64 {
+    static NEXT: AtomicU64 = AtomicU64::new(1);
+    NEXT.fetch_add(1, Ordering::Relaxed)
+}

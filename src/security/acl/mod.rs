@@ -1,0 +1,23 @@
+//! Access control lists (ACLs): what they consist of, and what they grant.
+//!
+//! - `codes`: the numbers in ACLs and filters.
+//! - `action`: the operations and resources that handlers ask about.
+//! - `binding`: one ACL, and filters that select ACLs.
+//! - `index`: all ACLs of a cluster, arranged for decisions.
+//! - `shared_map`: the map that the index consists of.
+//! - `recent`: the last results of the index on each thread.
+
+mod action;
+mod binding;
+mod codes;
+mod index;
+#[cfg(test)]
+mod index_test;
+mod recent;
+mod shared_map;
+
+pub(crate) use self::action::{Operation, Resource};
+pub(crate) use self::binding::{Acl, AclFilter, CLUSTER_NAME, WILDCARD, java_address};
+pub(crate) use self::codes::{OperationCode, PatternType, Permission, ResourceType};
+pub(crate) use self::index::{AclIndex, Requester};
+pub(crate) use self::recent::grants;

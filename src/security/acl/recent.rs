@@ -1,0 +1,85 @@
+//! The last results of the index on each thread. A client asks for the same few resources again and
+//! again, and finding a result here takes a fraction of the instructions of a search in the index.
+//!
+//! A result is stored with everything that it depends on, including the version of the index, so
+//! nothing needs to be invalidated.
+
+use std::cell::RefCell;
+use std::net::{IpAddr, Ipv4Addr};
+
+use super::action::Resource;
+use super::codes::ResourceType;
+use super::index::{AclIndex, Grants, Requester};
+use super::shared_map::hash_of;
+
+/// A thread that decides has 128 KiB of slots.
+const SLOTS: usize = 512;
+/// The space for the names of a user and a resource. Longer ones are searched in the index each time.
+const TEXT_BYTES: usize = 200;
+
+thread_local! {
+    /// Empty until the first decision of the thread.
+    static RECENT: RefCell<Vec<Slot>> = const { RefCell::new(Vec::new()) };
+}
+
+#[derive(Clone)]
+struct Slot {
+    /// The version of the index; 0 in an unused slot.
+    version: u64,
+    host: IpAddr,
+    resource_type: ResourceType,
+    user_len: usize,
+    text_len: usize,
+    /// The name of the user, followed by that of the resource.
+    text: [u8; TEXT_BYTES],
+    grants: Grants,
+}
+
+/// What the ACLs of a resource say about a client.
+pub(crate) fn grants(acls: &AclIndex, requester: Requester<'_>, resource: Resource<'_>) -> Grants {
+    let (version, host) = (acls.version(), requester.host);
+    if version == 0 {
+        return Grants::default();
+    }
+    let (resource_type, name) = resource.type_and_name();
+    let user = requester.principal.name();
+    let (user_len, text_len) = (user.len(), user.len() + name.len());
+    if text_len > TEXT_BYTES || requester.principal.kind() != "User" {
+        return acls.grants(requester, resource);
+    }
+    let [low, high, ..] = hash_of((user, name, host, resource_type)).to_le_bytes();
+    let index = usize::from(u16::from_le_bytes([low, high])) % SLOTS;
+    RECENT.with_borrow_mut(|slots| {
+        if slots.is_empty() {
+            slots.resize(SLOTS, UNUSED);
+        }
+        let slot = &mut slots[index];
+        let is_hit = slot.version == version
+            && (slot.user_len, slot.text_len) == (user_len, text_len)
+            && (slot.host, slot.resource_type) == (host, resource_type)
+            && slot.text[..user_len] == *user.as_bytes()
+            && slot.text[user_len..text_len] == *name.as_bytes();
+        if !is_hit {
+            slot.grants = acls.grants(requester, resource);
+            (slot.version, slot.host, slot.resource_type) = (version, host, resource_type);
+            (slot.user_len, slot.text_len) = (user_len, text_len);
+            slot.text[..user_len].copy_from_slice(user.as_bytes());
+            slot.text[user_len..text_len].copy_from_slice(name.as_bytes());
+        }
+        slot.grants
+    })
+}
+
+const UNUSED: Slot = Slot {
+    version: 0,
+    host: IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+    resource_type: ResourceType::ANY,
+    user_len: 0,
+    text_len: 0,
+    text: [0; TEXT_BYTES],
+    grants: Grants {
+        allowed: 0,
+        denied: 0,
+        has_acls: false,
+    },
+};

@@ -1,0 +1,183 @@
+//! The rules of StandardAuthorizer, one by one.
+
+use super::*;
+use crate::base::Uuid;
+use crate::security::acl::Acl;
+
+use Operation::{AlterConfigs, Create, Describe, DescribeConfigs, Read, Write};
+use Resource::{AnyTopic, Group, Topic};
+
+struct Rules {
+    authorizer: Authorizer,
+    acls: Option<AclIndex>,
+    host: &'static str,
+}
+
+/// The rules of a node with the super user `root`, for clients at 10.0.0.1.
+fn rules(acls: &[&str]) -> Rules {
+    let mut index = AclIndex::default();
+    for (number, acl) in (0u128..).zip(acls) {
+        index.insert(Uuid(number.to_be_bytes()), Acl::parse(acl));
+    }
+    Rules {
+        authorizer: Authorizer::new(vec![Principal::user("root".into())], false),
+        acls: Some(index),
+        host: "10.0.0.1",
+    }
+}
+
+impl Rules {
+    fn decide(&self, who: &str, operation: Operation, on: Resource<'_>) -> Result<(), Denial> {
+        let requester = Requester {
+            principal: &who.parse().unwrap(),
+            host: self.host.parse().unwrap(),
+        };
+        let action = Action {
+            requester,
+            operation,
+            resource: on,
+        };
+        self.authorizer.decide(self.acls.as_ref(), action)
+    }
+
+    fn ann_may(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        self.decide("User:ann", operation, resource).is_ok()
+    }
+}
+
+#[test]
+fn a_super_user_is_not_subject_to_a_deny() {
+    let rules = rules(&["DENY User:* * ALL TOPIC LITERAL *"]);
+    assert_eq!(rules.decide("User:root", Read, Topic("t")), Ok(()));
+    assert_eq!(rules.decide("User:root", Write, AnyTopic), Ok(()));
+    for other in ["User:Root", "Group:root"] {
+        assert_eq!(rules.decide(other, Read, Topic("t")), Err(Denial::Denied));
+    }
+}
+
+#[test]
+fn only_super_users_are_served_before_the_acls_are_loaded() {
+    let mut rules = rules(&[]);
+    (rules.acls, rules.authorizer.allows_without_acls) = (None, true);
+    assert_eq!(rules.decide("User:root", Read, Topic("t")), Ok(()));
+    let decision = rules.decide("User:ann", Read, Topic("t"));
+    assert_eq!(decision, Err(Denial::NotLoaded));
+}
+
+#[test]
+fn any_acl_of_a_resource_ends_the_permission_for_everyone() {
+    let mut rules = rules(&[
+        "DENY User:bob 10.9.9.9 CREATE TOPIC PREFIXED a",
+        "ALLOW User:bob * READ GROUP LITERAL *",
+    ]);
+    assert!(!rules.ann_may(Read, Topic("b")));
+    rules.authorizer.allows_without_acls = true;
+    assert!(rules.ann_may(Read, Topic("b")) && rules.ann_may(Write, AnyTopic));
+    assert!(!rules.ann_may(Read, Topic("ab")) && !rules.ann_may(Read, Group("b")));
+}
+
+/// B192
+#[test]
+fn every_prefix_of_a_name_counts_and_a_deny_wins() {
+    let rules = rules(&[
+        "ALLOW User:ann * READ TOPIC PREFIXED a",
+        "ALLOW User:ann * READ TOPIC PREFIXED abd",
+        "ALLOW User:ann * WRITE TOPIC PREFIXED ab",
+        "DENY User:ann * WRITE TOPIC PREFIXED a",
+    ]);
+    assert!(rules.ann_may(Read, Topic("abe")) && rules.ann_may(Read, Topic("a")));
+    assert!(!rules.ann_may(Read, Group("abc")));
+    assert!(!rules.ann_may(Write, Topic("abc")));
+    // The second byte of this name is inside a letter.
+    assert!(rules.ann_may(Read, Topic("aü")));
+}
+
+/// Kafka ignores the wildcard for these names, so a client could choose a group that no Deny covers.
+#[test]
+fn the_wildcard_applies_to_names_that_begin_with_an_asterisk() {
+    let mut rules = rules(&["DENY User:ann * ALL GROUP LITERAL *"]);
+    rules.authorizer.allows_without_acls = true;
+    assert!(!rules.ann_may(Read, Group("*x")));
+}
+
+#[test]
+fn only_an_allow_implies_describe() {
+    let rules = rules(&[
+        "ALLOW User:ann * WRITE TOPIC LITERAL written",
+        "DENY User:ann * WRITE TOPIC LITERAL written",
+        "ALLOW User:ann * CREATE TOPIC LITERAL created",
+        "ALLOW User:ann * ALTER_CONFIGS TOPIC LITERAL configured",
+        "ALLOW User:ann * READ TOPIC LITERAL hidden",
+        "DENY User:ann * DESCRIBE TOPIC LITERAL hidden",
+    ]);
+    let allowed = |name| {
+        let all = Topic(name).operations().iter().copied();
+        let allowed = all.filter(|it| rules.ann_may(*it, Topic(name)));
+        allowed.collect::<Vec<_>>()
+    };
+    assert_eq!(allowed("written"), [Describe]);
+    assert_eq!(allowed("created"), [Create]);
+    assert_eq!(allowed("configured"), [DescribeConfigs, AlterConfigs]);
+    assert_eq!(allowed("hidden"), [Read]);
+}
+
+#[test]
+fn a_host_must_be_written_as_java_prints_it() {
+    let mut rules = rules(&[
+        "ALLOW User:ann 0:0:0:0:0:0:0:1 READ TOPIC LITERAL full",
+        "ALLOW User:ann ::1 READ TOPIC LITERAL short",
+        "ALLOW User:ann localhost READ TOPIC LITERAL named",
+    ]);
+    assert!(!rules.ann_may(Read, Topic("full")));
+    rules.host = "::1";
+    let allowed = ["full", "short", "named"].map(|name| rules.ann_may(Read, Topic(name)));
+    assert_eq!(allowed, [true, false, false]);
+}
+
+#[test]
+fn some_topic_is_writable_unless_a_deny_covers_each_allow() {
+    let may_write = |allowed: &str, denied: &str| {
+        let allow = format!("ALLOW User:ann * WRITE TOPIC {allowed}");
+        let deny = format!("DENY User:* * ALL TOPIC {denied}");
+        rules(&[&allow, &deny]).ann_may(Write, AnyTopic)
+    };
+    assert!(may_write("PREFIXED ab", "LITERAL ab"));
+    assert!(may_write("PREFIXED ab", "PREFIXED abc"));
+    assert!(may_write("LITERAL *", "PREFIXED h"));
+    assert!(!may_write("PREFIXED ab", "PREFIXED a"));
+    assert!(!may_write("LITERAL ab", "LITERAL ab"));
+    assert!(!may_write("LITERAL ab", "LITERAL *"));
+}
+
+#[test]
+fn the_text_of_a_client_stays_in_one_short_line() {
+    let group = format!("g\u{1b}[2J{}", "ü".repeat(30_000));
+    let requester = Requester {
+        principal: &Principal::user("a\nb".into()),
+        host: "::1".parse().unwrap(),
+    };
+    let action = Action {
+        requester,
+        operation: Read,
+        resource: Group(&group),
+    };
+    let expected = format!(
+        "Principal = User:a\\nb is Denied operation = READ from host = 0:0:0:0:0:0:0:1 on resource \
+         = Group:LITERAL:g\\u{{1b}}[2J{}... for request = JoinGroup",
+        "ü".repeat(295)
+    );
+    assert_eq!(LogLine(action, "JoinGroup", "Denied").to_string(), expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_denial_of_a_node_is_logged_once_a_minute() {
+    let authorizer = Authorizer::default();
+    let repeated = ["a", "b", "a"].map(|line| authorizer.is_repeated(line.into()));
+    assert_eq!(repeated, [false, false, true]);
+    clock::sleep(NODE_DENIAL_INTERVAL).await;
+    assert!(!authorizer.is_repeated("a".into()));
+    for number in 0..1000 {
+        authorizer.is_repeated(number.to_string());
+    }
+    assert_eq!(authorizer.node_denials.lock().len(), NODE_DENIALS_MAX);
+}

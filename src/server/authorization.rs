@@ -1,0 +1,124 @@
+//! Creates the authorizer that the options ask for, and warns of access control that does not work.
+
+use std::sync::Arc;
+
+use tracing::warn;
+
+use super::fault::Fault;
+use crate::config::{BrokerConfig, SecurityProtocol};
+use crate::metadata::image::MetadataImage;
+use crate::security::authorizer::Authorizer;
+use crate::security::principal::Principal;
+
+/// The only class whose rules are implemented.
+const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+/// The classes that kept their ACLs in ZooKeeper.
+const ZOOKEEPER_AUTHORIZERS: [&str; 2] = [
+    "kafka.security.authorizer.AclAuthorizer",
+    "kafka.security.auth.SimpleAclAuthorizer",
+];
+
+/// Returns `None` if every client may do everything. Another class is ignored only if the options ask
+/// for an open node anyway: every client of a PLAINTEXT listener is the user ANONYMOUS.
+pub(super) fn new_authorizer(config: &BrokerConfig) -> Result<Option<Arc<Authorizer>>, Fault> {
+    let (class, users) = (config.authorizer_class_name.trim(), config.super_users());
+    let allows_everyone = config.allow_everyone_if_no_acl_found();
+    let mut users = users.iter().map(|user| user.parse::<Principal>());
+    if class == STANDARD_AUTHORIZER {
+        let users = users.collect::<Result<_, _>>();
+        let users = users.map_err(|error| Fault::Option(format!("super.users: {error}")))?;
+        return Ok(Some(Arc::new(Authorizer::new(users, allows_everyone))));
+    }
+    if class.is_empty() || allows_everyone || users.any(|it| it == Ok(Principal::ANONYMOUS)) {
+        return Ok(None);
+    }
+    let reason = match ZOOKEEPER_AUTHORIZERS.contains(&class) {
+        true => "needs ZooKeeper",
+        false => "is a Java class that this broker cannot run",
+    };
+    Err(Fault::Option(format!(
+        "authorizer.class.name={class} {reason}: use {STANDARD_AUTHORIZER}, or leave the option out"
+    )))
+}
+
+/// Warns of an authorizer class or of ACLs that have no effect.
+pub(super) fn warn_of_open_access(config: &BrokerConfig, image: &MetadataImage) {
+    let (class, acls) = (config.authorizer_class_name.trim(), image.acls.len());
+    if class == STANDARD_AUTHORIZER {
+        return;
+    }
+    if !class.is_empty() {
+        warn!(
+            "authorizer.class.name is not applied: every client may do everything; only \
+             {STANDARD_AUTHORIZER} is supported"
+        );
+    }
+    if acls > 0 {
+        warn!(
+            "access control entries are not enforced: every client may do everything that the \
+             {acls} entries of this cluster forbid"
+        );
+    }
+}
+
+/// Warns a voter whose peers are certain to be refused. It loads its ACLs from them, and until then
+/// it serves only super users.
+pub(super) fn warn_of_refused_voters(config: &BrokerConfig, authorizer: &Authorizer) {
+    let listener = config.endpoints.controller_names.first();
+    let protocol = listener.and_then(|name| config.endpoints.protocol(name));
+    let missing = match protocol {
+        Some(SecurityProtocol::Plaintext) if !authorizer.is_super_user(&Principal::ANONYMOUS) => {
+            "User:ANONYMOUS, which is their principal on a PLAINTEXT listener"
+        }
+        _ if config.super_users().is_empty() => "their principals",
+        _ => return,
+    };
+    warn!(
+        "this controller cannot join its quorum, because the other controllers are no super users: \
+         super.users lacks {missing}"
+    );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether a node with these options has an authorizer, or why it does not start.
+    fn start(class: &str, others: &[(&str, &str)]) -> Result<bool, String> {
+        let class = [("authorizer.class.name", class)];
+        let given = class.iter().chain(others);
+        let given = given.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+        let (config, _) = BrokerConfig::from_properties(&given.collect::<Vec<_>>()).unwrap();
+        let authorizer = new_authorizer(&config).map_err(|fault| fault.to_string())?;
+        Ok(authorizer.is_some())
+    }
+
+    #[test]
+    fn another_class_is_ignored_only_on_an_open_node() {
+        assert_eq!(start("", &[]), Ok(false));
+        for open in [
+            ("allow.everyone.if.no.acl.found", "true"),
+            ("super.users", "User:a; User:ANONYMOUS"),
+        ] {
+            assert_eq!(start(STANDARD_AUTHORIZER, &[open]), Ok(true));
+            assert_eq!(start("com.example.Opa", &[open]), Ok(false));
+            assert_eq!(start(ZOOKEEPER_AUTHORIZERS[0], &[open]), Ok(false));
+        }
+        for (class, reason) in [
+            ("com.example.Opa", "cannot run"),
+            (ZOOKEEPER_AUTHORIZERS[0], "needs ZooKeeper"),
+        ] {
+            let message = start(class, &[("super.users", "User:a")]).unwrap_err();
+            let advice = format!("{reason}: use {STANDARD_AUTHORIZER}");
+            assert!(message.contains(&advice), "{message}");
+        }
+    }
+
+    #[test]
+    fn a_super_user_needs_a_type() {
+        let refused = start(STANDARD_AUTHORIZER, &[("super.users", "User:a;admin")]);
+        let expected =
+            "super.users: expected a string in format principalType:principalName but got admin";
+        assert_eq!(refused, Err(expected.to_owned()));
+    }
+}
