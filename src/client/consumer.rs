@@ -112,6 +112,8 @@ pub(crate) enum ConsumerError {
         partition: i32,
         code: ErrorCode,
     },
+    #[error("the client may not read the topic {0}")]
+    Unauthorized(String),
     #[error("the records of {topic}-{partition} at offset {offset} are invalid: {reason}")]
     Invalid {
         topic: String,
@@ -258,7 +260,7 @@ impl Consumer {
         found.map_or_else(String::new, |((topic, _), _)| topic.clone())
     }
 
-    async fn find_leaders(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+    async fn find_leaders(&mut self, cluster: &mut Cluster) -> Result<(), ConsumerError> {
         let topics: BTreeSet<&str> = self.partitions.keys().map(|(topic, _)| &**topic).collect();
         let topics: Vec<&str> = topics.into_iter().collect();
         let metadata = cluster.metadata(Some(&topics)).await?;
@@ -268,6 +270,9 @@ impl Consumer {
                 .as_ref()
                 .map(|name| name.to_string())
                 .unwrap_or_default();
+            if topic.error_code == ErrorCode::TopicAuthorizationFailed.code() {
+                return Err(ConsumerError::Unauthorized(name));
+            }
             for partition in &topic.partitions {
                 let key = (name.clone(), partition.partition_index);
                 if let Some(position) = self.partitions.get_mut(&key) {
@@ -359,6 +364,9 @@ impl Consumer {
         if is_retriable(code) {
             position.leader = -1;
             return Ok(());
+        }
+        if code == ErrorCode::TopicAuthorizationFailed {
+            return Err(ConsumerError::Unauthorized(key.0));
         }
         if code != ErrorCode::None {
             return Err(refused(key, code));

@@ -69,6 +69,8 @@ pub(crate) enum GroupError {
     Client(#[from] ClientError),
     #[error("{0}")]
     Refused(ErrorCode),
+    #[error("the client may not see the topic {0}")]
+    HiddenTopic(String),
 }
 
 /// The number of partitions of each topic.
@@ -356,7 +358,7 @@ impl GroupMember {
         self.call(cluster, &request, i16::MAX).await.map(|_| ())
     }
 
-    fn group_id(&self) -> GroupId {
+    pub(crate) fn group_id(&self) -> GroupId {
         GroupId(StrBytes::from_string(self.options.group_id.clone()))
     }
 
@@ -435,11 +437,15 @@ impl GroupMember {
     async fn count_partitions(
         &mut self,
         cluster: &mut Cluster,
-    ) -> Result<PartitionCounts, ClientError> {
+    ) -> Result<PartitionCounts, GroupError> {
         let counts = match &self.subscription {
             Subscription::Topic(name) => {
                 // As Java's consumer, which lets the broker create the topic.
                 let metadata = cluster.metadata_with(Some(&[name]), true).await?;
+                let denied = ErrorCode::TopicAuthorizationFailed.code();
+                if metadata.topics.iter().any(|it| it.error_code == denied) {
+                    return Err(GroupError::HiddenTopic(name.to_string()));
+                }
                 partition_counts(&metadata)
             }
             Subscription::Pattern(pattern) => {

@@ -28,7 +28,8 @@ mod security;
 pub(crate) use cluster::{Cluster, ClusterOptions, Target};
 pub(crate) use connection::{Connection, api_versions_request};
 pub(crate) use consumer::{
-    Consumer, ConsumerOptions, EARLIEST, IsolationLevel, LATEST, NextOffset, ReceivedRecord,
+    Consumer, ConsumerError, ConsumerOptions, EARLIEST, IsolationLevel, LATEST, NextOffset,
+    ReceivedRecord,
 };
 pub(crate) use controller::{
     ControllerChannel, ControllerLocation, ControllerRoute, LocalController,

@@ -9,16 +9,18 @@ use regex_lite::Regex;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::error;
 
+use super::exception::Exception;
 use super::options::{OptionSpec, Options, Syntax, key_values};
 use super::output::{print_error, print_line};
 use super::record_format::RecordFormat;
 use super::session::{BOOTSTRAP_SERVER, ClientProperties, invalid_value};
 use super::tool::Tool;
 use crate::client::{
-    Cluster, Consumer, ConsumerOptions, EARLIEST, GroupError, GroupMember, GroupOptions,
-    IsolationLevel, LATEST, NextOffset, ReceivedRecord, Subscription,
+    Cluster, Consumer, ConsumerError, ConsumerOptions, EARLIEST, GroupError, GroupMember,
+    GroupOptions, IsolationLevel, LATEST, NextOffset, ReceivedRecord, Subscription,
 };
 use crate::os::{clock, random};
+use crate::protocol::error::ErrorCode;
 
 pub(crate) const TOOL: Tool = Tool {
     name: "console-consumer",
@@ -253,11 +255,29 @@ impl Reader {
                         Err(exit_code) => return exit_code,
                     }
                 }
-                Ok(Err(error)) => error,
+                Ok(Err(error)) => match self.authorization_exception(&error) {
+                    Some(exception) => exception.to_string().into(),
+                    None => error,
+                },
                 Err(_) => "org.apache.kafka.common.errors.TimeoutException".into(),
             };
             error!("Error processing message, terminating consumer process: \n{error}");
             return ExitCode::SUCCESS;
+        }
+    }
+
+    /// The exception of Java's consumer, if a permission is the cause of an error.
+    fn authorization_exception(&self, error: &ReadError) -> Option<Exception> {
+        match (error.downcast_ref(), error.downcast_ref()) {
+            (Some(ConsumerError::Unauthorized(topic)), _)
+            | (_, Some(GroupError::HiddenTopic(topic))) => {
+                Some(Exception::unauthorized_topic(topic))
+            }
+            (_, Some(GroupError::Refused(ErrorCode::GroupAuthorizationFailed))) => {
+                let group = self.member.as_ref()?.group_id();
+                Some(Exception::unauthorized_group(&group))
+            }
+            _ => None,
         }
     }
 

@@ -265,7 +265,10 @@ async fn next_line(
 /// Logs the records that were given up. With `--sync` the first one ends the tool.
 fn report(topic: &str, failed: &[FailedBatch], is_fatal: bool) -> Result<(), Exception> {
     for batch in failed {
-        let error = Exception::from_code(batch.error.code(), batch.message.as_deref());
+        let error = match batch.error == ErrorCode::TopicAuthorizationFailed {
+            true => Exception::unauthorized_topic(topic),
+            false => Exception::from_code(batch.error.code(), batch.message.as_deref()),
+        };
         if is_fatal {
             // Java's tool waits for the result of each record, which wraps the error.
             let class = "java.util.concurrent.ExecutionException";

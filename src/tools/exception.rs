@@ -116,6 +116,18 @@ impl Exception {
         )
     }
 
+    /// The exception of Java's producer and consumer for a topic without permission.
+    pub(super) fn unauthorized_topic(topic: &str) -> Self {
+        let message = format!("Not authorized to access topics: [{topic}]");
+        Self::from_code(ErrorCode::TopicAuthorizationFailed.code(), Some(&message))
+    }
+
+    /// The exception of Java's consumer for a group without permission.
+    pub(super) fn unauthorized_group(group: &str) -> Self {
+        let message = format!("Not authorized to access group: {group}");
+        Self::from_code(ErrorCode::GroupAuthorizationFailed.code(), Some(&message))
+    }
+
     /// Returns an error unless `code` stands for success.
     pub(super) fn check(code: i16, message: Option<&str>) -> Result<(), Self> {
         match code {

@@ -11,6 +11,7 @@
 //! - `offsets`: requests offsets from partition leaders.
 //! - The other modules have one tool each.
 
+mod acls;
 mod broker_api_versions;
 mod configs;
 mod console_consumer;
@@ -33,6 +34,7 @@ use self::tool::Tool;
 pub(crate) const TOOLS: &[Tool] = &[
     topics::TOOL,
     configs::TOOL,
+    acls::TOOL,
     console_producer::TOOL,
     console_consumer::TOOL,
     consumer_groups::TOOL,

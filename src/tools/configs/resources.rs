@@ -19,6 +19,7 @@ use super::entities::{Entities, EntityType};
 use super::failure::{Failure, request_error};
 use crate::client::{Cluster, Target};
 use crate::metadata::names::validate_topic_name;
+use crate::protocol::error::ErrorCode;
 use crate::tools::exception::Exception;
 use crate::tools::names::string;
 use crate::tools::output::print_line;
@@ -103,11 +104,12 @@ fn source_name(code: i8) -> &'static str {
     SOURCES.get(index).unwrap_or(&SOURCES[0])
 }
 
-/// Whether there is a resource with this name.
+/// Whether there is a resource with this name, or may be one that the client cannot list.
 async fn exists(cluster: &mut Cluster, kind: EntityType, name: &str) -> Result<bool, Failure> {
     check_name(kind, name)?;
     let names = all_names(cluster, kind).await?;
-    Ok(names.iter().any(|known| known == name))
+    Ok(names.iter().any(|known| known == name)
+        || (kind == EntityType::Groups && names_with_configs(cluster, kind).await?.is_none()))
 }
 
 fn check_name(kind: EntityType, name: &str) -> Result<(), Failure> {
@@ -132,28 +134,38 @@ async fn all_names(cluster: &mut Cluster, kind: EntityType) -> Result<Vec<String
                 let groups = response.groups.into_iter();
                 names.extend(groups.map(|group| group.group_id.to_string()));
             }
-            names.extend(names_with_configs(cluster, kind).await?);
+            names.extend(names_with_configs(cluster, kind).await?.unwrap_or_default());
         }
         EntityType::Brokers | EntityType::BrokerLoggers => {
             let ids = cluster.brokers().keys().map(i32::to_string);
             return Ok(ids.chain([String::new()]).collect());
         }
-        EntityType::ClientMetrics => names.extend(names_with_configs(cluster, kind).await?),
+        EntityType::ClientMetrics => {
+            names.extend(names_with_configs(cluster, kind).await?.unwrap_or_default())
+        }
         EntityType::Clients | EntityType::Users | EntityType::Ips => {}
     }
     Ok(names.into_iter().collect())
 }
 
+/// Returns `None` if the client may not list the groups that have options.
 async fn names_with_configs(
     cluster: &mut Cluster,
     kind: EntityType,
-) -> Result<Vec<String>, Failure> {
+) -> Result<Option<Vec<String>>, Failure> {
     let types = kind.resource_type().into_iter().collect();
     let request = ListConfigResourcesRequest::default().with_resource_types(types);
     let response = cluster.call(Target::Any, &request).await?;
+    // A client may have permissions for its own group, and none for the list of all.
+    let is_hidden = response.error_code == ErrorCode::ClusterAuthorizationFailed.code();
+    if is_hidden && kind == EntityType::Groups {
+        return Ok(None);
+    }
     Exception::check(response.error_code, None).map_err(request_error)?;
     let resources = response.config_resources.into_iter();
-    Ok(resources.map(|one| one.resource_name.to_string()).collect())
+    Ok(Some(
+        resources.map(|one| one.resource_name.to_string()).collect(),
+    ))
 }
 
 /// The broker that must handle requests for a resource.

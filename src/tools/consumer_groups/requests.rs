@@ -106,7 +106,7 @@ pub(super) async fn call_coordinator<R: Request>(
     let mut retries = cluster.retries();
     loop {
         let coordinator = cluster.group_coordinator(group_id).await?;
-        let coordinator = coordinator.map_err(|code| Exception::from_code(code.code(), None))?;
+        let coordinator = coordinator.map_err(|code| no_coordinator(group_id, code))?;
         let target = Target::Broker(coordinator);
         let called = cluster.call_once(target, request, NEWEST_WITH_NAMES).await;
         let may_pass = match &called {
@@ -119,6 +119,17 @@ pub(super) async fn call_coordinator<R: Request>(
         // The next coordinator may be a broker that has joined since, or has another address.
         cluster.metadata(Some(&[])).await?;
     }
+}
+
+/// The exception for an error of FindCoordinator (CoordinatorStrategy).
+fn no_coordinator(group_id: &str, code: ErrorCode) -> Exception {
+    let message = (code == ErrorCode::GroupAuthorizationFailed).then(|| {
+        format!(
+            "FindCoordinator request for groupId `CoordinatorKey(idValue='{group_id}', type=GROUP)` \
+             failed due to authorization failure"
+        )
+    });
+    Exception::from_code(code.code(), message.as_deref())
 }
 
 /// The groups of consumers on all brokers that have one of the states and types, sorted by id. An

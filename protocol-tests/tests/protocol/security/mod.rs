@@ -1,5 +1,6 @@
 //! TLS, key stores, and requests for security features.
 
+mod acl_tools_match_kafka;
 mod acls_are_enforced;
 mod clients_keep_to_their_quotas;
 mod clients_use_tls;
