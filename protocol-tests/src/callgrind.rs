@@ -3,11 +3,15 @@
 
 use std::fs;
 use std::io;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use crate::Broker;
+use crate::process::run;
+use crate::tools::LIMIT;
 
-/// Instructions and allocations of a whole process, including its start and stop.
-#[derive(Clone, Copy, Debug, PartialEq)]
+/// Instructions and allocations of all threads of a process.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct ExecutionCounts {
     pub instructions: f64,
     pub allocations: f64,
@@ -27,18 +31,46 @@ impl ExecutionCounts {
 /// Starts a broker under callgrind, runs `work` against it, and returns what the broker executed.
 pub fn count_executed(work: impl FnOnce(&Broker) -> io::Result<()>) -> io::Result<ExecutionCounts> {
     let mut broker = Broker::prepare(&[]);
+    let profile = start_under_callgrind(&mut broker, "--instr-atstart=yes");
+    work(&broker)?;
+    broker.stop();
+    read_profile(&profile)
+}
+
+/// Starts a stopped broker and runs `work` twice. Only the second run is counted, and slowed down.
+pub fn count_warm_run(
+    broker: &mut Broker,
+    work: impl Fn() -> io::Result<()>,
+) -> io::Result<ExecutionCounts> {
+    let profile = start_under_callgrind(broker, "--instr-atstart=no");
+    let pid = format!("--pid={}", broker.process().pid());
+    for state in ["on", "off"] {
+        work()?;
+        let mut command = Command::new("vgdb");
+        command.args([&pid, "instrumentation", state]);
+        run("vgdb", &mut command, b"", LIMIT).expect_success();
+    }
+    broker.stop();
+    read_profile(&profile)
+}
+
+/// Returns the path of the profile, which is written when the broker stops.
+fn start_under_callgrind(broker: &mut Broker, option: &str) -> PathBuf {
     let profile = broker.directory().join("callgrind.out");
     broker.run_under(&[
         "valgrind",
         "--tool=callgrind",
         "--compress-strings=no",
         "--compress-pos=no",
+        option,
         &format!("--callgrind-out-file={}", profile.display()),
     ]);
     broker.restart();
-    work(&broker)?;
-    broker.stop();
-    parse_profile(&fs::read_to_string(&profile)?)
+    profile
+}
+
+fn read_profile(profile: &Path) -> io::Result<ExecutionCounts> {
+    parse_profile(&fs::read_to_string(profile)?)
         .ok_or_else(|| io::Error::other(format!("no totals in {}", profile.display())))
 }
 
