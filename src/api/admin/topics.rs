@@ -26,6 +26,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
+use crate::api::context::wait_until_applied;
 use crate::api::controller::{ControllerContext, RequestOrigin, check_timeout};
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::{error_message, invalid_request, specific_error_message, topic_name};
@@ -36,6 +37,7 @@ use crate::controller::requests::{
     CreatePartitions, CreateTopics, CreatedTopic, DeleteTopicResult, DeleteTopics, NewPartitions,
     NewTopic, ReplicaAssignment, TopicNameOrId,
 };
+use crate::metadata::image::MetadataImage;
 use crate::metadata::names;
 use crate::os::clock;
 use crate::protocol::error::{ErrorCode, Refusal};
@@ -222,14 +224,19 @@ pub(in crate::api) async fn delete(
     }
     let (topics, refused) = match ctx.may_on_all_topics(Operation::Delete)? {
         true => (topics, Vec::new()),
-        false => authorize_deletions(&ctx, topics),
+        false => authorize_deletions(&ctx, topics).await,
+    };
+    let is_missing = |it: &DeleteTopicResult| {
+        let error = it.result.as_ref().err();
+        error.is_some_and(|it| it.code != ErrorCode::TopicAuthorizationFailed)
     };
     let quota = mutation_quota(&ctx, 5);
     let controller_request = DeleteTopics {
         topics,
         quota: quota.clone(),
     };
-    let results = match controller_request.topics.is_empty() {
+    // Only the active controller may report that a topic is missing.
+    let results = match controller_request.topics.is_empty() && !refused.iter().any(is_missing) {
         true => Vec::new(),
         false => ctx.send_to_controller(controller_request).await?,
     };
@@ -241,19 +248,23 @@ pub(in crate::api) async fn delete(
         .into())
 }
 
-/// Separates the topics that the client may not delete from all others, which the controller
-/// deletes or refuses.
-fn authorize_deletions(
+/// Separates the topics that the client may delete, or that are invalid, from all others. These must
+/// not reach the controller, which may have created one of them by then.
+async fn authorize_deletions(
     ctx: &ControllerContext,
     topics: Vec<TopicNameOrId>,
 ) -> (Vec<TopicNameOrId>, Vec<DeleteTopicResult>) {
+    // A client may know the id of a topic as soon as it is committed.
+    let committed = *ctx.node.quorum.high_watermark().borrow();
+    wait_until_applied(&ctx.node.metadata, committed).await;
+    let image = ctx.node.metadata.borrow().image.clone();
     let once: HashSet<TopicNameOrId> = occurring_once(topics.iter().cloned()).collect();
     let (mut allowed, mut refused) = (Vec::new(), Vec::new());
     for topic in topics {
-        match refused_deletion(ctx, &topic).filter(|_| once.contains(&topic)) {
-            Some(topic) => refused.push(DeleteTopicResult {
-                topic,
-                result: Err(ErrorCode::TopicAuthorizationFailed.into()),
+        match refused_deletion(ctx, &image, &topic).filter(|_| once.contains(&topic)) {
+            Some((name, code)) => refused.push(DeleteTopicResult {
+                topic: TopicNameOrId { name, ..topic },
+                result: Err(code.into()),
             }),
             None => allowed.push(topic),
         }
@@ -261,26 +272,31 @@ fn authorize_deletions(
     (allowed, refused)
 }
 
-/// Returns what the client may know of a topic that it may not delete; `None` if it may delete the
-/// topic, or may know that there is none.
-fn refused_deletion(ctx: &ControllerContext, topic: &TopicNameOrId) -> Option<TopicNameOrId> {
-    let topics = &ctx.image().topics;
+/// Returns the name that the client may know of a topic that it may not delete, and the error. A
+/// deletion by name also needs the permission to describe (`ControllerApis.deleteTopics`).
+fn refused_deletion(
+    ctx: &ControllerContext,
+    image: &MetadataImage,
+    topic: &TopicNameOrId,
+) -> Option<(Option<String>, ErrorCode)> {
     let name = match (&topic.name, topic.topic_id) {
         (Some(name), None) => name.as_str(),
-        (None, Some(id)) => &topics.topic_by_id(id)?.name,
+        (None, Some(id)) => match image.topics.topic_by_id(id) {
+            Some(found) => &found.name,
+            None => return Some((None, ErrorCode::UnknownTopicId)),
+        },
         (Some(_), Some(_)) | (None, None) => return None,
     };
-    let visible = ctx.visible(Resource::Topic(name));
-    if ctx.may(Operation::Delete, Resource::Topic(name))
-        || visible && topics.topic_by_name(name).is_none()
-    {
+    let (is_visible, is_by_name) = (ctx.visible(Resource::Topic(name)), topic.name.is_some());
+    let may = |operation| ctx.may(operation, Resource::Topic(name));
+    if may(Operation::Delete) && (!is_by_name || may(Operation::Describe)) {
         return None;
     }
-    let is_named = topic.name.is_some() || visible;
-    Some(TopicNameOrId {
-        name: is_named.then(|| name.to_owned()),
-        topic_id: topic.topic_id,
-    })
+    let code = match is_visible && image.topics.topic_by_name(name).is_none() {
+        true => ErrorCode::UnknownTopicOrPartition,
+        false => ErrorCode::TopicAuthorizationFailed,
+    };
+    Some(((is_by_name || is_visible).then(|| name.to_owned()), code))
 }
 
 fn topic_refs(request: &DeleteTopicsRequest, version: i16) -> Vec<TopicNameOrId> {

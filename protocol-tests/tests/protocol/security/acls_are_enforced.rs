@@ -2,7 +2,9 @@
 
 use std::process::Command;
 
-use kafka_protocol::messages::{CreateAclsRequest, HeartbeatRequest, InitProducerIdRequest};
+use kafka_protocol::messages::{
+    CreateAclsRequest, DeleteTopicsRequest, HeartbeatRequest, InitProducerIdRequest,
+};
 use protocol_tests::acls::{
     self, ALLOW_EVERYONE, AUTHORIZER, NODE_PRINCIPAL, acl, prepare_cluster,
 };
@@ -17,6 +19,7 @@ use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 use BrokerKind::{ApacheKafka, Barnabas};
 
 const UNKNOWN_SERVER_ERROR: i16 = -1;
+const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
 const GROUP_AUTHORIZATION_FAILED: i16 = 30;
 const CLUSTER_AUTHORIZATION_FAILED: i16 = 31;
@@ -125,6 +128,36 @@ fn a_change_applies_to_open_connections_and_each_refusal_has_one_line() {
     broker.wait_for_log("LITERAL:flood");
     assert!(lines_with(&broker, "LITERAL:flood").len() < 1000);
     assert_eq!(lines_with(&broker, "LITERAL:unlogged"), [""; 0]);
+}
+
+#[test]
+fn only_a_client_with_both_permissions_deletes_a_topic_also_during_its_creation() {
+    skip_unless_barnabas!();
+    let broker = Broker::start_with(&[AUTHORIZER, ALLOW_EVERYONE]);
+    let mut client = Connection::open(&broker);
+    client.create_topic("hidden", 1);
+    let rules = [
+        "Allow Alter Cluster kafka-cluster",
+        "Allow Delete Topic hidden",
+        "Deny Describe Topic hidden",
+        "Allow Create Topic new-...",
+        "Allow Describe Topic new-...",
+    ];
+    acls::create(&mut client, rules.map(acl));
+    let delete = |client: &mut Connection, topic: &str| {
+        let request = DeleteTopicsRequest::default().with_timeout_ms(60_000);
+        let request = request.with_topic_names(vec![wire::topic_name(topic)]);
+        client.call(5, &request).responses[0].error_code
+    };
+    assert_eq!(delete(&mut client, "hidden"), TOPIC_AUTHORIZATION_FAILED);
+    for topic in (0..20).map(|number| format!("new-{number}")) {
+        std::thread::scope(|scope| {
+            scope.spawn(|| creation_error(&mut Connection::open(&broker), &topic));
+            let mut codes = std::iter::repeat_with(|| delete(&mut client, &topic)).take(1_000_000);
+            let first_other = codes.find(|code| *code != UNKNOWN_TOPIC_OR_PARTITION);
+            assert_eq!(first_other, Some(TOPIC_AUTHORIZATION_FAILED));
+        });
+    }
 }
 
 #[test]
