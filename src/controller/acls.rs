@@ -13,6 +13,8 @@ use crate::security::acl::{Acl, AclFilter, PatternType};
 /// The most ACLs in the response to one DeleteAcls, which lists an ACL for each filter that selects
 /// it. Without a limit, a small request with many equal filters could take all memory.
 const LISTED_MAX: usize = 10 * MAX_RECORDS;
+/// The same for the bytes of their names, principals and hosts.
+const LISTED_BYTES_MAX: usize = 64 << 20;
 
 impl ControllerState {
     /// Creates the valid ACLs that do not exist yet.
@@ -43,7 +45,7 @@ impl ControllerState {
         let validated = filters.iter().map(validate_filter);
         let mut results: Vec<_> = validated.map(|it| it.map(|()| Vec::new())).collect();
         let candidates = FilterIndex::new(filters);
-        let (mut ids, mut listed) = (BTreeSet::new(), 0);
+        let (mut ids, mut listed, mut bytes) = (BTreeSet::new(), 0, 0);
         for (id, acl) in self.image.acls.iter() {
             for at in candidates.of(acl).filter(|at| filters[*at].matches(acl)) {
                 let Ok(deleted) = &mut results[at] else {
@@ -52,7 +54,8 @@ impl ControllerState {
                 deleted.push(acl.clone());
                 ids.insert(id);
                 listed += 1;
-                if ids.len() > MAX_RECORDS || listed > LISTED_MAX {
+                bytes += acl.resource_name.len() + acl.principal.len() + acl.host.len();
+                if ids.len() > MAX_RECORDS || listed > LISTED_MAX || bytes > LISTED_BYTES_MAX {
                     return Err(invalid(format!(
                         "Cannot remove more than {MAX_RECORDS} acls in a single delete operation."
                     )));
