@@ -67,13 +67,21 @@ impl TokenCheck {
         let Some(jwt) = Jwt::parse(token) else {
             return Ok(reject_token(&InvalidToken::Malformed, None));
         };
-        let (checked, claim) = match &self.0 {
-            Rules::Signed(rules) => (rules.check(&jwt).await, &rules.subject_claim),
-            Rules::Unsecured(rules) => (rules.check(&jwt, clock::wall_ms()), &rules.subject_claim),
+        let (verified, claim) = match &self.0 {
+            Rules::Signed(rules) => (rules.verify(&jwt).await, &rules.subject_claim),
+            Rules::Unsecured(rules) => (UnsecuredTokens::verify(&jwt), &rules.subject_claim),
         };
+        let claims = match jwt.claims() {
+            Ok(claims) => claims,
+            Err(invalid) => return Ok(reject_token(&invalid, None)),
+        };
+        let checked = verified.and_then(|()| match &self.0 {
+            Rules::Signed(rules) => rules.check(&claims, clock::wall_ms()),
+            Rules::Unsecured(rules) => rules.check(&claims, clock::wall_ms()),
+        });
         let (name, valid_until_ms) = match checked {
             Ok(checked) => checked,
-            Err(invalid) => return Ok(reject_token(&invalid, jwt.subject(claim).ok())),
+            Err(invalid) => return Ok(reject_token(&invalid, claims.subject(claim).ok())),
         };
         if let Some(id) = authorization_id.filter(|id| id != name) {
             let message = format!(

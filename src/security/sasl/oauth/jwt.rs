@@ -2,7 +2,12 @@
 
 use base64::Engine;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
+
+/// The longest token. Tokens must also fit into the headers of HTTP, whose limits are lower.
+const TOKEN_BYTES_MAX: usize = 128 << 10;
 
 /// Base64 for URLs. Some issuers add padding, which Java accepts.
 pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -15,7 +20,7 @@ pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
 /// Why a token is invalid, for the log. No text contains a part of the token.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum InvalidToken {
-    #[error("the token is not a JSON Web Token")]
+    #[error("the token is not a JSON Web Token of at most 128 KiB")]
     Malformed,
     #[error("the token has no signature, or one of an unsupported algorithm")]
     Algorithm,
@@ -44,41 +49,60 @@ pub(super) enum InvalidToken {
     Scope(String),
 }
 
+/// A token whose claims are not parsed yet. Their tree takes many times the memory of their text, so
+/// it must not exist while a login waits for keys.
 pub(super) struct Jwt<'a> {
-    pub(super) header: Map<String, Value>,
-    pub(super) claims: Map<String, Value>,
+    pub(super) header: Header,
     /// The text that the signature covers.
     pub(super) signed: &'a str,
     pub(super) signature: &'a str,
+    encoded_claims: &'a str,
 }
+
+#[derive(Deserialize)]
+pub(super) struct Header {
+    pub(super) alg: Option<String>,
+    pub(super) kid: Option<String>,
+    pub(super) crit: Option<IgnoredAny>,
+}
+
+pub(super) struct Claims(Map<String, Value>);
 
 impl<'a> Jwt<'a> {
     pub(super) fn parse(token: &'a str) -> Option<Self> {
+        let token = Some(token).filter(|it| it.len() <= TOKEN_BYTES_MAX)?;
         let (signed, signature) = token.rsplit_once('.')?;
-        let (header, claims) = signed.split_once('.')?;
-        let object = |part: &str| serde_json::from_slice(&BASE64.decode(part).ok()?).ok();
+        let (header, encoded_claims) = signed.split_once('.')?;
         Some(Self {
-            header: object(header)?,
-            claims: object(claims)?,
+            header: serde_json::from_slice(&BASE64.decode(header).ok()?).ok()?,
             signed,
             signature,
+            encoded_claims,
         })
     }
 
-    pub(super) fn header_text(&self, name: &str) -> Option<&str> {
-        self.header.get(name)?.as_str()
+    pub(super) fn claims(&self) -> Result<Claims, InvalidToken> {
+        let json = BASE64.decode(self.encoded_claims).unwrap_or_default();
+        let claims = serde_json::from_slice(&json).map(Claims);
+        claims.map_err(|_| InvalidToken::Malformed)
+    }
+}
+
+impl Claims {
+    pub(super) fn get(&self, claim: &str) -> Option<&Value> {
+        self.0.get(claim)
     }
 
     /// The name of the user, from a claim that must be text and not blank.
     pub(super) fn subject(&self, claim: &str) -> Result<&str, InvalidToken> {
-        let name = self.claims.get(claim).and_then(Value::as_str);
+        let name = self.get(claim).and_then(Value::as_str);
         let name = name.filter(|name| !name.trim().is_empty());
         name.ok_or_else(|| InvalidToken::Claim(claim.to_owned()))
     }
 
     /// The texts of a claim that is one text or a list of them.
     pub(super) fn texts(&self, claim: &str) -> Vec<&str> {
-        match self.claims.get(claim) {
+        match self.get(claim) {
             Some(Value::Array(items)) => items.iter().filter_map(Value::as_str).collect(),
             single => single.and_then(Value::as_str).into_iter().collect(),
         }
@@ -86,7 +110,7 @@ impl<'a> Jwt<'a> {
 
     /// A claim with a time, in milliseconds since 1970.
     pub(super) fn time_ms(&self, claim: &str) -> Result<Option<i64>, InvalidToken> {
-        let Some(value) = self.claims.get(claim).filter(|it| !it.is_null()) else {
+        let Some(value) = self.get(claim).filter(|it| !it.is_null()) else {
             return Ok(None);
         };
         let seconds = value.as_f64().filter(|seconds| *seconds >= 0.0);

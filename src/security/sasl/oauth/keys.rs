@@ -38,7 +38,7 @@ impl KeySet {
 
     /// Only keys of this set count: those that the header of a token names or contains do not.
     pub(super) fn verify(&self, jwt: &Jwt<'_>, algorithm: Algorithm) -> Result<(), InvalidToken> {
-        let (id, name) = (jwt.header_text("kid"), jwt.header_text("alg"));
+        let (id, name) = (jwt.header.kid.as_deref(), jwt.header.alg.as_deref());
         let fitting = self.0.iter().filter(|it| {
             id.is_none_or(|id| it.id.as_deref() == Some(id))
                 && it.algorithm.as_deref().is_none_or(|own| Some(own) == name)

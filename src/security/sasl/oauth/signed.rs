@@ -5,12 +5,11 @@ use std::sync::Arc;
 use jsonwebtoken::Algorithm;
 
 use super::endpoint::Endpoint;
-use super::jwt::{InvalidToken, Jwt};
+use super::jwt::{Claims, InvalidToken, Jwt};
 use super::key_source::KeySource;
 use super::keys::KeySet;
 use crate::config::ConfigError;
 use crate::config::sasl::SaslOptions;
-use crate::os::clock;
 
 pub(super) struct SignedTokens {
     pub(super) keys: Arc<KeySource>,
@@ -33,11 +32,10 @@ impl SignedTokens {
         })
     }
 
-    /// Returns the name of the user, and the time at which its session ends.
-    pub(super) async fn check<'a>(&self, jwt: &'a Jwt<'_>) -> Result<(&'a str, i64), InvalidToken> {
-        let algorithm = jwt.header_text("alg").and_then(|name| name.parse().ok());
+    pub(super) async fn verify(&self, jwt: &Jwt<'_>) -> Result<(), InvalidToken> {
+        let algorithm = jwt.header.alg.as_ref().and_then(|name| name.parse().ok());
         let algorithm: Algorithm = algorithm.ok_or(InvalidToken::Algorithm)?;
-        if jwt.header.contains_key("crit") {
+        if jwt.header.crit.is_some() {
             return Err(InvalidToken::CriticalHeader);
         }
         let verify =
@@ -46,29 +44,30 @@ impl SignedTokens {
             // The issuer may have begun to sign with a new key.
             verify(self.keys.refreshed().await)?;
         }
-        self.check_claims(jwt, clock::wall_ms())
+        Ok(())
     }
 
-    fn check_claims<'a>(
+    /// Returns the name of the user, and the time at which its session ends.
+    pub(super) fn check<'a>(
         &self,
-        jwt: &'a Jwt<'_>,
+        claims: &'a Claims,
         now_ms: i64,
     ) -> Result<(&'a str, i64), InvalidToken> {
-        let valid_until_ms = jwt.valid_until_ms(now_ms, self.skew_ms)?;
-        jwt.required_time_ms("iat")?;
-        if jwt.time_ms("nbf")? > Some(now_ms + self.skew_ms) {
+        let valid_until_ms = claims.valid_until_ms(now_ms, self.skew_ms)?;
+        claims.required_time_ms("iat")?;
+        if claims.time_ms("nbf")? > Some(now_ms + self.skew_ms) {
             return Err(InvalidToken::NotYetValid);
         }
-        let issuer = jwt.claims.get("iss").and_then(|it| it.as_str());
+        let issuer = claims.get("iss").and_then(|it| it.as_str());
         if self.issuer.is_some() && self.issuer.as_deref() != issuer {
             return Err(InvalidToken::Issuer);
         }
         // A token that names an audience is for others, unless that audience is expected.
         let is_expected = |name: &&str| self.audiences.iter().any(|it| it == name);
-        let is_for_anyone = self.audiences.is_empty() && !jwt.claims.contains_key("aud");
-        if !is_for_anyone && !jwt.texts("aud").iter().any(is_expected) {
+        let is_for_anyone = self.audiences.is_empty() && claims.get("aud").is_none();
+        if !is_for_anyone && !claims.texts("aud").iter().any(is_expected) {
             return Err(InvalidToken::Audience);
         }
-        Ok((jwt.subject(&self.subject_claim)?.trim(), valid_until_ms))
+        Ok((claims.subject(&self.subject_claim)?.trim(), valid_until_ms))
     }
 }

@@ -233,6 +233,10 @@ async fn a_token_cannot_choose_how_it_is_verified() {
             "critical",
         ),
         ("opaque".to_owned(), "not a JSON Web Token"),
+        (
+            signer.token(&json!({"groups": "x".repeat(100_000)})),
+            "at most 128 KiB",
+        ),
     ];
     let checks = cases.iter().map(async |(token, expected)| {
         let got = outcome(&server, token).await;
@@ -330,7 +334,7 @@ fn no_fuzzed_token_has_a_valid_signature_for_other_claims() {
         };
         let changed = parts.join(".");
         if let Some(jwt) = Jwt::parse(&changed)
-            && let Some(Ok(algorithm)) = jwt.header_text("alg").map(str::parse)
+            && let Some(Ok(algorithm)) = jwt.header.alg.as_deref().map(str::parse)
             && keys.verify(&jwt, algorithm).is_ok()
         {
             assert_eq!(jwt.signed, original.signed);

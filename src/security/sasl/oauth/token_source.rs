@@ -106,7 +106,13 @@ impl Issuer {
         let json: Value = serde_json::from_slice(&body).unwrap_or_default();
         let mut fields = ["access_token", "id_token"].into_iter();
         let text = fields.find_map(|name| json.get(name)?.as_str().filter(|it| !it.is_empty()));
-        let expiry_ms = text.and_then(|text| Jwt::parse(text)?.required_time_ms("exp").ok());
+        let expiry_ms = text.and_then(|text| {
+            Jwt::parse(text)?
+                .claims()
+                .ok()?
+                .required_time_ms("exp")
+                .ok()
+        });
         let expected = "a response with a JSON Web Token that has the claim exp";
         let (text, expiry_ms) = text.zip(expiry_ms).ok_or(HttpError::Content(expected))?;
         let now_ms = clock::wall_ms();

@@ -4,7 +4,7 @@
 use base64::Engine;
 use serde_json::{Map, Value};
 
-use super::jwt::{BASE64, InvalidToken, Jwt};
+use super::jwt::{BASE64, Claims, InvalidToken, Jwt};
 use crate::config::ConfigError;
 use crate::config::sasl::SaslOptions;
 
@@ -36,25 +36,29 @@ impl UnsecuredTokens {
         })
     }
 
+    pub(super) fn verify(jwt: &Jwt<'_>) -> Result<(), InvalidToken> {
+        match jwt.header.alg.as_deref() == Some("none") && jwt.signature.is_empty() {
+            true => Ok(()),
+            false => Err(InvalidToken::UnexpectedSignature),
+        }
+    }
+
     /// Returns the name of the user, and the time at which its session ends.
     pub(super) fn check<'a>(
         &self,
-        jwt: &'a Jwt<'_>,
+        claims: &'a Claims,
         now_ms: i64,
     ) -> Result<(&'a str, i64), InvalidToken> {
-        if jwt.header_text("alg") != Some("none") || !jwt.signature.is_empty() {
-            return Err(InvalidToken::UnexpectedSignature);
-        }
-        let name = jwt.subject(&self.subject_claim)?;
-        let issued = jwt.time_ms("iat")?;
+        let name = claims.subject(&self.subject_claim)?;
+        let issued = claims.time_ms("iat")?;
         if issued > Some(now_ms + self.skew_ms) {
             return Err(InvalidToken::NotYetValid);
         }
-        let valid_until_ms = jwt.valid_until_ms(now_ms, self.skew_ms)?;
-        if issued >= jwt.time_ms("exp")? {
+        let valid_until_ms = claims.valid_until_ms(now_ms, self.skew_ms)?;
+        if issued >= claims.time_ms("exp")? {
             return Err(InvalidToken::Expired);
         }
-        let scopes = jwt.texts(&self.scope_claim);
+        let scopes = claims.texts(&self.scope_claim);
         let has = |required: &String| scopes.iter().any(|it| it.trim() == required);
         if !self.required_scopes.iter().all(has) {
             let required = self.required_scopes.join(", ");
