@@ -52,7 +52,7 @@ pub(super) struct Form {
 /// Why an endpoint has returned nothing usable.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HttpError {
-    #[error(transparent)]
+    #[error("{}", tls::failure::describe_outgoing(.0))]
     Io(#[from] io::Error),
     #[error("the server did not respond in time")]
     TimedOut,

@@ -282,7 +282,7 @@ async fn keys_rotate_and_outlast_an_outage_of_the_issuer() {
 }
 
 #[tokio::test]
-async fn a_client_requests_a_token_once_and_keeps_it_while_the_issuer_is_down() {
+async fn a_client_pauses_after_a_failed_request_and_reuses_its_token() {
     let signer = Signer::new("one");
     let keys = Issuer::start(Some(signer.key_set()));
     let server = keys.listener(AUDIENCES);
@@ -295,6 +295,13 @@ async fn a_client_requests_a_token_once_and_keeps_it_while_the_issuer_is_down() 
     );
     let error = client.begin().await.err().unwrap().to_string();
     assert!(error.contains("503"), "{error}");
+    let began = clock::now();
+    for _ in 0..20 {
+        assert!(client.begin().await.is_err());
+    }
+    let failed = tokens.requests.lock().drain(1..).count() as u64;
+    assert!(failed <= (clock::now() - began).as_secs() + 1, "{failed}");
+    clock::sleep(Duration::from_secs(1)).await;
     for body in [
         Some(json!({"access_token": signer.token(&json!({}))}).to_string()),
         None,

@@ -3,6 +3,9 @@
 //!
 //! A token is renewed by the login that finds it old, so no task runs in between.
 
+use std::io;
+use std::time::{Duration, Instant};
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
@@ -17,8 +20,8 @@ use crate::config::sasl::SaslOptions;
 use crate::config::{ConfigError, OptionValues};
 use crate::os::clock;
 
-/// After a failed renewal, a token that is still valid is used this long without another attempt.
-const RETRY_DELAY_MS: i64 = 5_000;
+/// The least time from a failed request to the next one. Nodes try to connect far more often.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 pub(crate) struct TokenSource {
     origin: Origin,
@@ -37,7 +40,14 @@ struct Issuer {
     /// The share of its lifetime after which a token is renewed.
     renewal_factor: f64,
     /// The lock lets logins at the same time share one request.
-    last: Mutex<Option<IssuedToken>>,
+    last: Mutex<LastResults>,
+}
+
+#[derive(Default)]
+struct LastResults {
+    token: Option<IssuedToken>,
+    /// The error of a request, and the time until which it stands for further ones.
+    failure: Option<(String, Instant)>,
 }
 
 struct IssuedToken {
@@ -84,21 +94,30 @@ impl TokenSource {
 
 impl Issuer {
     async fn token(&self) -> Result<String, HttpError> {
-        let mut last = self.last.lock().await;
-        if let Some(token) = last.as_ref().filter(|it| clock::wall_ms() < it.renewal_ms) {
-            return Ok(token.text.clone());
+        let last = &mut *self.last.lock().await;
+        let is_fresh = |token: &IssuedToken| clock::wall_ms() < token.renewal_ms;
+        let is_paused = last.failure.as_ref().is_some_and(|it| clock::now() < it.1);
+        if !is_paused && !last.token.as_ref().is_some_and(is_fresh) {
+            match self.request_token().await {
+                Ok(new) => {
+                    last.failure = None;
+                    return Ok(last.token.insert(new).text.clone());
+                }
+                Err(error) => {
+                    if last.token.is_some() && last.failure.is_none() {
+                        warn!(from = %self.endpoint, %error, "the token of this process cannot be renewed");
+                    }
+                    last.failure = Some((error.to_string(), clock::now() + RETRY_DELAY));
+                }
+            }
         }
-        let error = match self.request_token().await {
-            Ok(new) => return Ok(last.insert(new).text.clone()),
-            Err(error) => error,
-        };
-        let now_ms = clock::wall_ms();
-        let Some(old) = last.as_mut().filter(|it| now_ms < it.expiry_ms) else {
-            return Err(error);
-        };
-        warn!(from = %self.endpoint, %error, "no new token could be obtained; the old one is used");
-        old.renewal_ms = old.expiry_ms.min(now_ms + RETRY_DELAY_MS);
-        Ok(old.text.clone())
+        match (&last.token, &last.failure) {
+            (Some(old), Some((error, _))) if old.expiry_ms <= clock::wall_ms() => Err(error),
+            (Some(token), _) => Ok(token.text.clone()),
+            (None, Some((error, _))) => Err(error),
+            (None, None) => unreachable!("a request has succeeded or failed"),
+        }
+        .map_err(|error| io::Error::other(error.clone()).into())
     }
 
     async fn request_token(&self) -> Result<IssuedToken, HttpError> {
