@@ -5,6 +5,8 @@ use std::ops::RangeInclusive;
 
 use aws_lc_rs::{digest, hmac, pbkdf2};
 
+use crate::os::random;
+
 /// The iteration counts that Kafka accepts for both mechanisms; the smallest is its default.
 pub(crate) const ITERATIONS: RangeInclusive<u32> = 4096..=16384;
 
@@ -22,6 +24,28 @@ pub(crate) enum Mechanism {
 pub(crate) struct Keys {
     pub(crate) stored: Vec<u8>,
     pub(crate) server: Vec<u8>,
+}
+
+/// A salt for a new credential.
+pub(crate) fn new_salt() -> Vec<u8> {
+    salt_from(&random::random_bytes::<17>())
+}
+
+/// Turns 17 random bytes into a salt of the form that Kafka's tools give to theirs, a number of 130
+/// bits in base 36. With one form for all, the salt that is invented for an unknown user looks real.
+pub(super) fn salt_from(random: &[u8]) -> Vec<u8> {
+    const DIGITS: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
+    let (mut number, mut salt) = (random[..17].to_vec(), Vec::new());
+    number[0] &= 0b11;
+    while number.iter().any(|byte| *byte != 0) {
+        let remainder = number.iter_mut().fold(0, |carry, byte| {
+            let value = carry << 8 | usize::from(*byte);
+            *byte = (value / 36).to_le_bytes()[0];
+            value % 36
+        });
+        salt.insert(0, DIGITS[remainder]);
+    }
+    salt
 }
 
 impl Mechanism {
@@ -71,5 +95,15 @@ impl Mechanism {
             Self::Sha256 => (pbkdf2::PBKDF2_HMAC_SHA256, hmac::HMAC_SHA256),
             Self::Sha512 => (pbkdf2::PBKDF2_HMAC_SHA512, hmac::HMAC_SHA512),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_salt_is_a_number_of_130_bits_in_base_36() {
+        assert_eq!(salt_from(&[0xff; 17]), b"1omfro7zwmumr3umxudzyj6scf");
     }
 }

@@ -13,10 +13,9 @@ use crate::metadata::image::security::Scram;
 use crate::metadata::record::{Record, UserScramCredentialRecord};
 use crate::metadata::version::METADATA_VERSION;
 use crate::os::disk::Disk;
-use crate::os::random;
 use crate::quorum::{self, MetadataCopy, PublishedImage};
 use crate::security::sasl::credentials::{DelegationToken, ScramCredential, StoredCredentials};
-use crate::security::scram::{DEFAULT_ITERATIONS, Keys, Mechanism};
+use crate::security::scram::{DEFAULT_ITERATIONS, Keys, Mechanism, new_salt};
 use crate::security::token;
 
 pub(super) struct MetadataCredentials {
@@ -109,22 +108,26 @@ pub(super) fn first_users(config: &BrokerConfig) -> Result<Vec<Record>, ConfigEr
     let records = wanted
         .into_iter()
         .filter_map(|(mechanism, (name, password))| {
-            let (mechanism, salt) = (
+            Some(user_record(
                 Mechanism::from_name(mechanism)?,
-                random::random_bytes::<24>(),
-            );
-            let keys =
-                mechanism.keys(&mechanism.salt_password(password, &salt, DEFAULT_ITERATIONS));
-            Some(Record::from(UserScramCredentialRecord {
-                name: name.to_owned(),
-                mechanism: mechanism as i8,
-                salt: salt.to_vec().into(),
-                stored_key: keys.stored.into(),
-                server_key: keys.server.into(),
-                iterations: DEFAULT_ITERATIONS.get().cast_signed(),
-            }))
+                name,
+                password,
+            ))
         });
     Ok(records.collect())
+}
+
+fn user_record(mechanism: Mechanism, name: &str, password: &str) -> Record {
+    let salt = new_salt();
+    let keys = mechanism.keys(&mechanism.salt_password(password, &salt, DEFAULT_ITERATIONS));
+    Record::from(UserScramCredentialRecord {
+        name: name.to_owned(),
+        mechanism: mechanism as i8,
+        salt: salt.into(),
+        stored_key: keys.stored.into(),
+        server_key: keys.server.into(),
+        iterations: DEFAULT_ITERATIONS.get().cast_signed(),
+    })
 }
 
 fn is_bootstrapped(image: &MetadataImage) -> bool {

@@ -9,8 +9,7 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 
 use crate::metadata::record::{Record, UserScramCredentialRecord};
 use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
-use crate::os::random;
-use crate::security::scram::{ITERATIONS, Mechanism};
+use crate::security::scram::{ITERATIONS, Mechanism, new_salt};
 
 /// Java's decoder, which needs no padding and ignores the unused bits of the last character.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -68,7 +67,7 @@ fn parse_credential(text: &str) -> Result<UserScramCredentialRecord, String> {
         return Err(format!("Unknown SCRAM configurations: {names}"));
     }
     let iterations = check_iterations(iterations, mechanism)?;
-    let salt = salt.unwrap_or_else(|| random::random_bytes::<24>().into());
+    let salt = salt.unwrap_or_else(new_salt);
     let keys = mechanism.keys(&match secret {
         Secret::Password(password) => mechanism.salt_password(password, &salt, iterations),
         Secret::Salted(salted) => salted,

@@ -190,7 +190,11 @@ async fn the_challenge_of_an_unknown_user_looks_like_that_of_a_known_one() {
             .to_owned()
     };
     let (known, unknown) = (salt_and_count("ann").await, salt_and_count("bob").await);
-    assert_eq!(known.len(), unknown.len());
+    assert!(
+        [known.as_str(), &unknown]
+            .iter()
+            .all(|it| it.len() == 43 && it.ends_with(",i=4096"))
+    );
     assert_eq!(unknown, salt_and_count("bob").await);
     assert_ne!(unknown, salt_and_count("eve").await);
 }

@@ -18,7 +18,7 @@ use super::header::{self, PLAIN_HEADER};
 use super::step::{Identity, Rejection};
 use crate::os::random;
 use crate::security::principal::Principal;
-use crate::security::scram::{DEFAULT_ITERATIONS, ITERATIONS, Keys, Mechanism};
+use crate::security::scram::{DEFAULT_ITERATIONS, ITERATIONS, Keys, Mechanism, salt_from};
 
 /// The longest first message. The server keeps it, and its nonce twice more, until the second one.
 const FIRST_MESSAGE_BYTES_MAX: usize = 8 << 10;
@@ -130,7 +130,7 @@ type Found = Result<(Vec<u8>, u32, Expected), &'static str>;
 fn find_user(mechanism: Mechanism, name: &str, stored: &dyn StoredCredentials) -> Found {
     // Without any user there is no name to hide.
     let example = stored.any_user(mechanism).ok_or(UNKNOWN_USER)?;
-    let invented = invent_salt(name, mechanism, &example, stored.cluster_id());
+    let invented = invent_salt(name, &example, stored.cluster_id());
     Ok(match stored.user(mechanism, name) {
         Some(user) => (user.salt, user.iterations, Expected::User(user.keys)),
         None => (
@@ -141,18 +141,12 @@ fn find_user(mechanism: Mechanism, name: &str, stored: &dyn StoredCredentials) -
     })
 }
 
-/// A salt like that of the example, which is the same for a name at every attempt and on every node.
-fn invent_salt(name: &str, mechanism: Mechanism, example: &ScramCredential, key: &str) -> Vec<u8> {
-    const BASE_36: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
-    let text = format!("{},{name}", mechanism.name());
-    let mut salt = Mechanism::Sha512.sign(key.as_bytes(), text.as_bytes());
-    salt.truncate(example.salt.len());
-    // Kafka's tools make salts of digits and letters.
-    if example.salt.iter().all(|byte| BASE_36.contains(byte)) {
-        salt.iter_mut()
-            .for_each(|it| *it = BASE_36[usize::from(*it) % 36]);
-    }
-    salt
+/// A salt that is the same for a name at every attempt and on every node. To recognize it, a client
+/// needs the id of the cluster and the salt of the example. A stored key would be more secret, but
+/// would let strangers test guesses of its password offline.
+fn invent_salt(name: &str, example: &ScramCredential, cluster_id: &str) -> Vec<u8> {
+    let key = [cluster_id.as_bytes(), &example.salt].concat();
+    salt_from(&Mechanism::Sha256.sign(&key, name.as_bytes()))
 }
 
 /// Token ids are random, so a refusal of the first message shows nothing that could be guessed.

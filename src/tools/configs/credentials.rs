@@ -13,9 +13,8 @@ use kafka_protocol::messages::{
 use super::changes::Changes;
 use super::failure::{Failure, request_error};
 use crate::client::{Cluster, Target};
-use crate::os::random;
 use crate::protocol::error::ErrorCode;
-use crate::security::scram::{ITERATIONS, Mechanism};
+use crate::security::scram::{ITERATIONS, Mechanism, new_salt};
 use crate::tools::exception::Exception;
 use crate::tools::names::string;
 use crate::tools::output::print_line;
@@ -101,7 +100,7 @@ fn upsertion(
             "Iterations {iterations} is less than the minimum {least} required for {name}"
         )));
     };
-    let salt = random::random_bytes::<24>().to_vec();
+    let salt = new_salt();
     Ok(ScramCredentialUpsertion::default()
         .with_name(string(user))
         .with_mechanism(mechanism as i8)

@@ -138,7 +138,7 @@ fn scram_serves_nobody_without_a_proof_and_hides_which_users_exist() {
             &format!("c=biws,{nonce},p={}=", "A".repeat(43)),
         );
         client.expect_closed("B184: a wrong proof");
-        (challenge.len(), response)
+        (challenge.rsplit(',').next().unwrap().to_owned(), response)
     });
     assert_eq!(known.1.error_code, 58);
     assert_eq!(known, unknown, "B190");
