@@ -15,6 +15,7 @@ use crate::metadata::version::METADATA_VERSION;
 use crate::os::disk::Disk;
 use crate::quorum::{self, MetadataCopy, PublishedImage};
 use crate::security::sasl::credentials::{DelegationToken, ScramCredential, StoredCredentials};
+use crate::security::sasl::login::Login;
 use crate::security::scram::{DEFAULT_ITERATIONS, Keys, Mechanism, new_salt};
 use crate::security::token;
 
@@ -36,14 +37,25 @@ pub(super) struct UsersOnDisk {
 
 impl UsersOnDisk {
     /// Reads the metadata log; without metadata in it, the users are those of the first records.
-    pub(super) fn read(dir: &Path, first_records: &[Record]) -> Result<Self, quorum::Fault> {
+    /// Otherwise the node's `own` login counts too, since the log may lack a change of its password.
+    pub(super) fn read(
+        dir: &Path,
+        first_records: &[Record],
+        own: Option<&Login>,
+    ) -> Result<Self, quorum::Fault> {
         let mut copy = MetadataCopy::read(Disk, dir)?;
-        if !is_bootstrapped(&copy.image) {
-            let users = first_records.iter();
-            for record in users.filter(|it| matches!(it, Record::UserScramCredential(_))) {
-                // A credential contradicts no other record.
-                let _ = copy.image.replay(record);
-            }
+        let own = own.and_then(Login::scram_user);
+        let own = own.map(|(mechanism, name, password)| user_record(mechanism, name, password));
+        let added = match is_bootstrapped(&copy.image) {
+            true => own.as_slice(),
+            false => first_records,
+        };
+        for record in added
+            .iter()
+            .filter(|it| matches!(it, Record::UserScramCredential(_)))
+        {
+            // A credential contradicts no other record.
+            let _ = copy.image.replay(record);
         }
         Ok(Self {
             users: copy.image.scram,

@@ -59,15 +59,7 @@ impl Node {
         let tls = tls.map_err(|(listener, source)| Fault::Tls { listener, source })?;
         let sasl = NodeSasl::load(&config, plan.membership.is_only_voter())?;
         let first_records = first_records(&config, &plan)?;
-        let mut of_controller = config.endpoints.controllers.iter();
-        let needs_users = !plan.membership.is_only_voter()
-            && of_controller.any(|it| {
-                sasl.listener(&it.listener)
-                    .is_some_and(|it| it.uses_scram())
-            });
-        let users_on_disk =
-            needs_users.then(|| UsersOnDisk::read(&plan.metadata_dir, &first_records));
-        let users_on_disk = users_on_disk.transpose()?.map(Arc::new);
+        let users_on_disk = users_on_disk(&config, &plan, &sasl, &first_records)?;
         let broker_listeners = BoundListeners::bind(&config, ListenerKind::Broker).await?;
         let controller_listeners = BoundListeners::bind(&config, ListenerKind::Controller).await?;
         let metrics_listener = bind_metrics(metrics_address).await?;
@@ -202,6 +194,23 @@ fn first_records(config: &BrokerConfig, plan: &StartPlan) -> Result<Vec<Record>,
     }
     let users = credentials::first_users(config).map_err(|why| Fault::Option(why.message))?;
     Ok([bootstrap::default_feature_records(), users].concat())
+}
+
+/// Reads the stored users if other voters may log in at this one with SCRAM.
+fn users_on_disk(
+    config: &BrokerConfig,
+    plan: &StartPlan,
+    sasl: &NodeSasl,
+    first_records: &[Record],
+) -> Result<Option<Arc<UsersOnDisk>>, Fault> {
+    let listeners = config.endpoints.controllers.iter();
+    let mut listeners = listeners.filter_map(|it| sasl.listener(&it.listener));
+    if plan.membership.is_only_voter() || !listeners.any(|it| it.uses_scram()) {
+        return Ok(None);
+    }
+    let own = sasl.login(settings::controller_listener(config));
+    let users = UsersOnDisk::read(&plan.metadata_dir, first_records, own.as_deref())?;
+    Ok(Some(Arc::new(users)))
 }
 
 /// Why the tasks of a starting node have stopped.

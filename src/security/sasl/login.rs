@@ -72,6 +72,23 @@ impl Login {
         self.secret.as_ref().err()
     }
 
+    /// The mechanism, the name and the password, if this is the login of a SCRAM user.
+    pub(crate) fn scram_user(&self) -> Option<(scram::Mechanism, &str, &str)> {
+        let Ok(Secret::Password {
+            name,
+            password,
+            is_token: false,
+        }) = &self.secret
+        else {
+            return None;
+        };
+        Some((
+            scram::Mechanism::from_name(self.mechanism.name())?,
+            name,
+            password,
+        ))
+    }
+
     pub(crate) fn mechanism_name(&self) -> &'static str {
         self.mechanism.name()
     }

@@ -130,34 +130,23 @@ fn a_quorum_with_scram_forms_renews_its_sessions_and_restarts_with_a_new_passwor
     cluster.wait_for_isr("orders", &[1, 2]);
 
     let change = "--alter --entity-type users --entity-name node --add-config SCRAM-SHA-512=[password=second]";
+    cluster.stop(3);
     tool(&cluster, 1, "configs", change);
-    for id in 1..=3 {
+    for id in [1, 2] {
         cluster.kill(id);
     }
-    // A majority has stored the change, but need not know yet that it is committed.
-    let mut copies = [1, 2, 3];
-    copies.sort_by_key(|id| std::cmp::Reverse(metadata_log_bytes(&cluster, *id)));
+    // The log of the third node lacks the change, and a majority needs that node.
     for id in 1..=3 {
         set_credentials(&mut cluster, id, "node", "second");
     }
-    cluster.launch(&copies[..2]);
+    cluster.launch(&[1, 3, 4]);
     cluster.wait_until("a controller is active", || {
-        copies[..2].iter().any(|id| {
-            let lines = cluster.node(*id).process().lines();
-            lines
-                .iter()
-                .any(|it| it.contains("this node is the active controller"))
-        })
+        let lines = cluster.node(1).process().lines();
+        lines
+            .iter()
+            .any(|it| it.contains("this node is the active controller"))
     });
-    cluster.launch(&[4]);
     cluster.node(4).wait_for_log("due to invalid credentials");
-}
-
-fn metadata_log_bytes(cluster: &Cluster, id: i32) -> u64 {
-    let segment = "__cluster_metadata-0/00000000000000000000.log";
-    fs::metadata(cluster.node(id).log_dir().join(segment))
-        .unwrap()
-        .len()
 }
 
 #[test]
