@@ -101,7 +101,7 @@ fn options_that_cannot_work_are_refused_without_their_secrets() {
             "semi-colon",
         ),
         (
-            format!("{plain}sasl.jaas.config={SCRAM} user_a=hunter2;"),
+            format!("{oauth}jaas.config={SCRAM} password=hunter2;"),
             "has no module",
         ),
         (

@@ -96,7 +96,9 @@ impl EnabledMechanism {
     fn load(options: &SaslOptions<'_>, listener: &str) -> Result<Self, ConfigError> {
         let check = match options.mechanism {
             SaslMechanism::Plain => {
-                options.require_login_module()?;
+                if !options.has_jaas_entry() {
+                    return Err(options.missing_entry());
+                }
                 let users = options.jaas_with_prefix("user_");
                 if users.is_empty() {
                     warn!(
