@@ -16,6 +16,7 @@ use tracing::{error, warn};
 use super::parts::NodeParts;
 use super::shared_addresses::warn_of_shared_addresses;
 use crate::base::NodeId;
+use crate::config::alter;
 use crate::config::describe::ConfigLayers;
 use crate::config::options::{EffectiveOptions, Options};
 use crate::config::raw_options::RawOptions;
@@ -181,6 +182,15 @@ impl Publisher {
                 self.node_id.0.to_string(),
             )),
         };
+        let before = self.options.current();
+        for (name, value) in layers.node.iter().filter(|it| alter::is_sasl_option(it.0)) {
+            if before.layers.node.get(name) != Some(value) {
+                warn!(
+                    name,
+                    "an option of SASL that was set at run time has no effect: set it in the file"
+                );
+            }
+        }
         if layers.uses_providers() {
             let resolved = tasks::spawn_blocking(move || {
                 for (name, error) in config_providers::resolve_dynamic_options(&mut layers) {

@@ -302,6 +302,28 @@ fn the_built_in_tools_log_in_or_name_the_cause() {
         assert!(!text.contains("hunter2"), "{text}");
     }
 
+    let file = broker.directory().join("client.properties");
+    fs::write(
+        &file,
+        format!(
+            "security.protocol=SASL_PLAINTEXT\n{}",
+            entry("PLAIN", PLAIN, "alice", "hunter2")
+        ),
+    )
+    .unwrap();
+    let change = format!(
+        "--bootstrap-server {} --command-config {} --alter --broker 1 --add-config \
+         listener.name.sasl.plain.sasl.jaas.config=x",
+        broker.bootstrap(),
+        utf8(&file)
+    );
+    let refused = run_built_in_tool("configs", &change.split(' ').collect::<Vec<_>>(), b"");
+    assert!(
+        refused.stderr.contains("for existing listener"),
+        "{}",
+        refused.stderr
+    );
+
     let mut health = Command::new(binary());
     health
         .args(["health", "--config"])
