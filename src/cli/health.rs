@@ -14,7 +14,7 @@ use crate::config::{BrokerConfig, Endpoint};
 use crate::protocol::error::ErrorCode;
 use crate::security::sasl::java;
 use crate::security::sasl::login::Login;
-use crate::security::tls::{self, TlsError};
+use crate::security::tls::{self, TlsError, failure};
 use crate::server;
 
 /// The limit for connecting and for each request.
@@ -53,9 +53,22 @@ pub(super) enum Unhealthy {
     FullDirectory(String),
 }
 
+/// Why the check of a node that responds has left out its fencing or its log directories.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Unchecked {
+    #[error("the node responds, but nothing else was checked: {0}")]
+    Refused(ClientError),
+    #[error("the node responds, but nothing else was checked: its options have no login for {0}")]
+    NoLogin(String),
+    #[error(
+        "the log directories were not checked: that needs the permission Describe on the cluster"
+    )]
+    Denied,
+}
+
 /// Succeeds if the broker is in service and all its log directories are writable. A node without a
 /// broker only has to respond, so that controllers can be started one after the other.
-pub(super) async fn check(args: &HealthArgs) -> Result<(), Unhealthy> {
+pub(super) async fn check(args: &HealthArgs) -> Result<Option<Unchecked>, Unhealthy> {
     let config = match &args.config {
         Some(file) if args.overrides.is_empty() => settings::load_file(file),
         Some(_) | None => settings::load_config(&StartArgs {
@@ -82,11 +95,14 @@ pub(super) async fn check(args: &HealthArgs) -> Result<(), Unhealthy> {
     let opened = Connection::open(address, &security, "barnabas-health", TIMEOUT).await;
     let mut broker = match opened {
         // A listener opens only once the node is in service, so a refusal shows that much.
-        Err(error) if is_refusal(&error) => return Ok(()),
+        Err(error) if is_refusal(&error) => return Ok(Some(Unchecked::Refused(error))),
         opened => opened?,
     };
-    if !config.roles.broker || (needs_login && security.login.is_none()) {
-        return Ok(());
+    if !config.roles.broker {
+        return Ok(None);
+    }
+    if needs_login && security.login.is_none() {
+        return Ok(Some(Unchecked::NoLogin(endpoint.listener.clone())));
     }
 
     // Metadata lists the brokers in service only.
@@ -98,7 +114,11 @@ pub(super) async fn check(args: &HealthArgs) -> Result<(), Unhealthy> {
     }
 
     let request = DescribeLogDirsRequest::default().with_topics(Some(Vec::new()));
-    for directory in broker.call(&request).await?.results {
+    let response = broker.call(&request).await?;
+    if response.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
+        return Ok(Some(Unchecked::Denied));
+    }
+    for directory in response.results {
         let path = directory.log_dir.to_string();
         if directory.error_code != ErrorCode::None.code() {
             return Err(Unhealthy::FailedDirectory(path));
@@ -108,11 +128,11 @@ pub(super) async fn check(args: &HealthArgs) -> Result<(), Unhealthy> {
             return Err(Unhealthy::FullDirectory(path));
         }
     }
-    Ok(())
+    Ok(None)
 }
 
 /// A listener without encryption and login is preferred, then the one for other brokers, for which
-/// the node has credentials.
+/// the node has credentials. With an authorizer, only these credentials are known to be permitted.
 fn usable_endpoint(config: &BrokerConfig) -> Option<&Endpoint> {
     let endpoints = &config.endpoints;
     let own = if config.roles.broker {
@@ -122,7 +142,8 @@ fn usable_endpoint(config: &BrokerConfig) -> Option<&Endpoint> {
     };
     own.iter().min_by_key(|it| {
         let protocol = endpoints.protocol(&it.listener);
-        let is_open = protocol == Some(SecurityProtocol::Plaintext);
+        let is_open = protocol == Some(SecurityProtocol::Plaintext)
+            && config.authorizer_class_name.is_empty();
         (!is_open, it.listener != endpoints.inter_broker, protocol)
     })
 }
@@ -150,8 +171,7 @@ fn is_refusal(error: &ClientError) -> bool {
     let ClientError::TlsFailed { source, .. } = error else {
         return matches!(error, ClientError::LoginFailed { .. });
     };
-    let cause = source.get_ref().and_then(|it| it.downcast_ref());
-    matches!(cause, Some(rustls::Error::AlertReceived(_)))
+    failure::tls_error(source).is_some_and(failure::is_certificate_refusal)
 }
 
 /// The settings for a listener with TLS; `None` for one without.

@@ -159,7 +159,11 @@ fn check_health(args: &health::HealthArgs) -> ExitCode {
         Err(why) => return print_failure(&format!("the async runtime cannot start: {why}")),
     };
     match runtime.block_on(health::check(args)) {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(None) => ExitCode::SUCCESS,
+        Ok(Some(unchecked)) => {
+            print_failure(&unchecked.to_string());
+            ExitCode::SUCCESS
+        }
         Err(why) => print_failure(&why.to_string()),
     }
 }
