@@ -13,9 +13,11 @@ use super::definition::{API_VERSIONS_KEY, Api, METADATA_KEY, find_api};
 use super::serve::{EncodeResponse, ReceivedRequest, ReplyFuture};
 use super::throttle::ClientThrottle;
 use super::versions;
+use crate::config::SecurityProtocol;
 use crate::net::{CloseConnection, EncodedReply};
 use crate::protocol::header::{self, RequestPrefix};
 use crate::security::acl::{Operation, Resource};
+use crate::security::principal::Principal;
 use crate::security::session::Session;
 
 pub(super) fn call_broker(
@@ -139,6 +141,16 @@ fn accept_request<H>(
 fn client_throttle(ctx: &NodeContext, api: &Api) -> Option<Arc<ClientThrottle>> {
     let limits = ctx.image().quotas.of_clients()?;
     let (session, client_id) = (&ctx.session, ctx.client_id.as_deref().unwrap_or_default());
+    // Before a login, all clients have one name, and strangers must not use up its quota.
+    let endpoints = &ctx.node.options.startup_config().endpoints;
+    if api.key == API_VERSIONS_KEY
+        && session.principal == Principal::ANONYMOUS
+        && endpoints
+            .protocol(&session.listener)
+            .is_some_and(SecurityProtocol::uses_sasl)
+    {
+        return None;
+    }
     let rates = &ctx.node.client_rates;
     let quotas = rates.quotas_of(limits, session.principal.name(), client_id)?;
     let is_exempt = api.is_between_nodes(session.kind, ctx.version)
