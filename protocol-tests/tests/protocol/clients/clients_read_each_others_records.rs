@@ -12,14 +12,17 @@ use protocol_tests::tools::{
 
 const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 
+/// The records have old timestamps, so retention would delete them during a slow run.
+const KEEP_OLD_RECORDS: (&str, &str) = ("log.retention.ms", "-1");
+
 #[test]
 fn each_client_reads_the_records_of_all_other_clients() {
-    check_clients(Broker::start());
+    check_clients(Broker::start_with(&[KEEP_OLD_RECORDS]));
 }
 
 #[test]
 fn each_client_reads_the_records_of_all_other_clients_over_tls() {
-    let mut broker = Broker::prepare(&[]);
+    let mut broker = Broker::prepare(&[KEEP_OLD_RECORDS]);
     broker.use_tls("required");
     broker.restart();
     check_clients(broker);
