@@ -42,6 +42,15 @@ impl NodeContext {
         })
     }
 
+    /// Whether another voter is served although this controller has not loaded all ACLs.
+    pub(super) fn admits_voter_early(&self) -> bool {
+        self.node.authorizer.as_deref().is_some_and(|authorizer| {
+            let action = action(&self.session, Operation::ClusterAction, Resource::Cluster);
+            authorizer.admits_voters_early
+                && authorizer.decide(Some(&self.image().acls), action).is_ok()
+        })
+    }
+
     /// Whether a list that the client requests may contain a resource.
     pub(super) fn visible(&self, resource: Resource<'_>) -> bool {
         self.may_quietly(Operation::Describe, resource)

@@ -31,6 +31,8 @@ const LOGGED_CHARS_MAX: usize = 300;
 pub(crate) struct Authorizer {
     super_users: Vec<Principal>,
     allows_without_acls: bool,
+    /// Whether a controller that has not caught up decides about other voters with the ACLs it has.
+    pub(crate) admits_voters_early: bool,
     denials: LogLimit,
     /// The last denials of ClusterAction, with the times of their log lines.
     node_denials: Mutex<VecDeque<(Instant, String)>>,
@@ -60,6 +62,7 @@ impl Authorizer {
         Self {
             super_users,
             allows_without_acls,
+            admits_voters_early: false,
             ..Self::default()
         }
     }

@@ -27,7 +27,18 @@ pub(super) fn new_authorizer(config: &BrokerConfig) -> Result<Option<Arc<Authori
     if class == STANDARD_AUTHORIZER {
         let users = users.collect::<Result<_, _>>();
         let users = users.map_err(|error| Fault::Option(format!("super.users: {error}")))?;
-        return Ok(Some(Arc::new(Authorizer::new(users, allows_everyone))));
+        let mut authorizer = Authorizer::new(users, allows_everyone);
+        // Kafka's voters must be super users. Clusters of earlier releases run without that, and
+        // must still elect a leader. None of them has SASL, with which the rule is Kafka's.
+        let mut names = config.endpoints.controller_names.iter();
+        let uses_sasl = names.any(|it| {
+            config
+                .endpoints
+                .protocol(it)
+                .is_some_and(SecurityProtocol::uses_sasl)
+        });
+        authorizer.admits_voters_early = allows_everyone && !uses_sasl;
+        return Ok(Some(Arc::new(authorizer)));
     }
     if class.is_empty() || allows_everyone || users.any(|it| it == Ok(Principal::ANONYMOUS)) {
         return Ok(None);
@@ -67,6 +78,7 @@ pub(super) fn warn_of_refused_voters(config: &BrokerConfig, authorizer: &Authori
     let listener = config.endpoints.controller_names.first();
     let protocol = listener.and_then(|name| config.endpoints.protocol(name));
     let missing = match protocol {
+        _ if authorizer.admits_voters_early => return,
         Some(SecurityProtocol::Plaintext) if !authorizer.is_super_user(&Principal::ANONYMOUS) => {
             "User:ANONYMOUS, which is their principal on a PLAINTEXT listener"
         }

@@ -218,7 +218,9 @@ pub(in crate::api) async fn voter_message(
     ctx: ControllerContext,
     request: Arc<VoterMessageRequest>,
 ) -> Result<Reply<VoterMessageResponse>, Refusal> {
-    ctx.authorize_node()?;
+    if !ctx.admits_voter_early() {
+        ctx.authorize_node()?;
+    }
     let (peer, connection) = (ctx.session.peer, ctx.session.end.watch());
     let quorum = &ctx.node.quorum;
     let response = quorum.handle_voter_request(request.0.clone(), peer, connection);

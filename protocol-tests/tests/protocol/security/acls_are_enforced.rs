@@ -225,7 +225,7 @@ fn a_restarted_controller_serves_only_super_users_until_it_has_caught_up() {
 fn voters_that_are_no_super_users_name_the_cause() {
     skip_unless_barnabas!();
     let nodes = [(Barnabas, Roles::Controller); 2];
-    let mut cluster = Cluster::prepare(&nodes, &[AUTHORIZER, ALLOW_EVERYONE]);
+    let mut cluster = Cluster::prepare(&nodes, &[AUTHORIZER]);
     cluster.start_nodes(&[1, 2]);
     let node = cluster.node(1);
     node.wait_for_log("super.users lacks User:ANONYMOUS");
@@ -353,4 +353,15 @@ fn a_broker_that_its_controller_denies_says_so_and_recovers() {
         acls::count(&mut client) == Ok(2)
     });
     assert_eq!(creation_error(&mut client, "t"), 0);
+}
+
+/// Earlier releases ran with these options, under which Apache Kafka elects no leader.
+#[test]
+fn voters_without_sasl_need_no_super_users_while_everyone_is_allowed() {
+    skip_unless_barnabas!();
+    let mut cluster = Cluster::start_combined(3, &[AUTHORIZER, ALLOW_EVERYONE]);
+    cluster.create_topic("orders", 1, 3, &[]);
+    cluster.stop(3);
+    cluster.restart(3);
+    cluster.wait_until_in_sync("orders");
 }
