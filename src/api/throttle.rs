@@ -144,7 +144,10 @@ impl ClientThrottle {
     }
 
     pub(super) fn mutation_quota(&self, is_strict: bool) -> MutationQuota {
-        self.quotas.mutation_quota(is_strict)
+        match self.progress.lock().is_exempt {
+            true => MutationQuota::default(),
+            false => self.quotas.mutation_quota(is_strict),
+        }
     }
 
     /// The most bytes of records that a Fetch response may have.

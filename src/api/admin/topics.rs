@@ -102,6 +102,13 @@ pub(in crate::api) async fn create(
     }
     let topics = request.topics.iter();
     let topics = topics.filter(|topic| !refused.contains(topic.name.as_str()));
+    if let Some(throttle) = ctx
+        .throttle
+        .as_ref()
+        .filter(|_| is_for_coordinators(&ctx, &request))
+    {
+        throttle.exempt();
+    }
     let quota = mutation_quota(&ctx, 6);
     let controller_request = CreateTopics {
         topics: topics.map(new_topic).collect(),
@@ -123,6 +130,17 @@ pub(in crate::api) async fn create(
         .with_throttle_time_ms(remaining_delay_ms(&quota))
         .with_topics(topics.chain(refused).collect())
         .into())
+}
+
+/// Whether a broker creates internal topics. A pause of its connection would delay the requests that
+/// it forwards for other clients.
+fn is_for_coordinators(ctx: &ControllerContext, request: &CreateTopicsRequest) -> bool {
+    matches!(ctx.origin, RequestOrigin::Connection)
+        && request
+            .topics
+            .iter()
+            .all(|it| names::is_internal_topic(&it.name))
+        && ctx.may_quietly(Operation::ClusterAction, Resource::Cluster)
 }
 
 /// Returns the items that occur exactly once, in any order.

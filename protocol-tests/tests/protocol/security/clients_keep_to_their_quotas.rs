@@ -446,3 +446,23 @@ fn librdkafka_gets_its_quota_over_one_connection_and_over_fifty() {
         programs[1][1].last_output()
     );
 }
+
+#[test]
+fn no_quota_holds_up_the_internal_topics_of_a_broker() {
+    skip_unless_barnabas!();
+    let nodes = [Roles::Controller, Roles::Broker].map(|it| (Barnabas, it));
+    let options = [
+        ("offsets.topic.replication.factor", "1"),
+        ("offsets.topic.num.partitions", "20"),
+    ];
+    let cluster = Cluster::start(&nodes, &options);
+    let line = format!(
+        "--bootstrap-server {} --alter --user-defaults --add-config controller_mutation_rate=0.001",
+        cluster.bootstrap()
+    );
+    let arguments: Vec<&str> = line.split(' ').collect();
+    run_built_in_tool("configs", &arguments, b"").expect_success();
+    assert_eq!(cluster.coordinator("group"), 2);
+    // The quota of this client, which has the principal of the broker, is unused.
+    cluster.connect(2).create_topic("orders", 1);
+}
