@@ -5,7 +5,7 @@
 //! would allow their excess (org.apache.kafka.common.metrics.stats.Rate, QuotaUtils). Kafka forgets
 //! an amount that leaves the window, so many connections together exceed a limit, and a burst
 //! repeats with each window. Here such an amount becomes a debt, which shrinks at the rate of the
-//! limit.
+//! limit, if the limit was exceeded while the amount was in the window.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -81,6 +81,8 @@ pub(crate) struct Rate {
     /// What remains of the amounts that have left the window, and when that was computed.
     debt: f64,
     debt_time: Option<Instant>,
+    /// When an amount last exceeded the limit.
+    excess_time: Option<Instant>,
 }
 
 impl Rate {
@@ -93,7 +95,11 @@ impl Rate {
             }
             Some(_) | None => self.samples.push_back((now, amount)),
         }
-        limit.time_for(self.excess())
+        let excess = self.excess();
+        if excess > 0.0 {
+            self.excess_time = self.excess_time.max(Some(now));
+        }
+        limit.time_for(excess)
     }
 
     /// Returns how long the sender of an amount must wait before it may add it: not at all unless
@@ -143,7 +149,9 @@ impl Rate {
         {
             self.samples.pop_front();
             self.repay(began + span);
-            self.debt = (self.debt + sum).min(self.limit.amount_in(self.limit.debt_max));
+            if self.excess_time >= Some(began) {
+                self.debt = (self.debt + sum).min(self.limit.amount_in(self.limit.debt_max));
+            }
         }
         self.repay(now);
     }
@@ -196,6 +204,14 @@ mod tests {
     fn an_amount_that_has_left_the_window_shrinks_at_the_rate_of_the_limit() {
         let after = |ms| delay_after([(0, 200.0, limit(5.0)), (ms, 0.0, limit(5.0))]);
         assert_eq!([10_000, 25_000, 40_000].map(after), [30_000, 15_000, 0]);
+    }
+
+    #[test]
+    fn repeated_bursts_within_the_limit_are_not_delayed() {
+        assert_eq!(
+            delay_after((0..5).map(|n| (n * 13_000, 40.0, limit(5.0)))),
+            0
+        );
     }
 
     #[test]
