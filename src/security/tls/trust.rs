@@ -165,8 +165,9 @@ impl Trust {
         if peer.issuer != peer.subject {
             return None;
         }
-        parsed(&self.certificates)
-            .find(|it| it.subject == peer.subject && it.public_key == peer.public_key)
+        // The dates of a certificate that another has issued are not its owner's to change.
+        let mut self_signed = parsed(&self.certificates).filter(|it| it.issuer == it.subject);
+        self_signed.find(|it| it.subject == peer.subject && it.public_key == peer.public_key)
     }
 
     /// Replaces the error of an unknown issuer if the issuer is known but may not sign.
