@@ -1,20 +1,11 @@
 //! Containers with the settings of the compose files in Apache Kafka's `docker/examples`: a node with
 //! TLS and a mounted configuration, three combined nodes, and controllers beside brokers with TLS.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
-use std::time::Duration;
+use std::fs;
 
 use protocol_tests::broker::free_port;
-use protocol_tests::certificates;
-use protocol_tests::containers::{Container, docker, image_under_test};
-use protocol_tests::process::run;
-use protocol_tests::wait::poll;
-use tempfile::TempDir;
 
-const LIMIT: Duration = Duration::from_secs(90);
-const PASSWORD: &str = "test1234";
+use super::project::{PASSWORD, Project};
 
 /// The variables that all nodes of the examples for clusters have.
 const COMMON: &str = "
@@ -128,114 +119,4 @@ fn brokers_with_separate_controllers_replicate_over_tls() {
         project.start(&format!("kafka-{id}"), Some((port, 9093)), &variables);
     }
     project.check(ports[0]);
-}
-
-/// What a compose file creates: containers in a network of their own, with two mounted directories.
-struct Project {
-    image: &'static str,
-    network: String,
-    directory: TempDir,
-    containers: Vec<Container>,
-    /// The options of kcat for TLS.
-    client_options: Vec<String>,
-}
-
-impl Project {
-    fn new() -> Option<Self> {
-        let project = Self {
-            image: image_under_test()?,
-            network: format!("barnabas-test-{}", free_port()),
-            directory: tempfile::tempdir().unwrap(),
-            containers: Vec::new(),
-            client_options: Vec::new(),
-        };
-        docker(&["network", "create", &project.network]).expect_success();
-        for name in ["secrets", "config"] {
-            fs::create_dir(project.path(name)).unwrap();
-        }
-        Some(project)
-    }
-
-    fn path(&self, name: &str) -> String {
-        self.directory.path().join(name).display().to_string()
-    }
-
-    /// Creates the stores of the brokers, whose certificate is not valid for the names of containers.
-    fn create_secrets(&mut self) {
-        let secrets = self.path("secrets");
-        certificates::create(secrets.as_ref());
-        fs::write(self.path("secrets/password"), format!("{PASSWORD}\n")).unwrap();
-        for line in [
-            "openssl pkcs12 -export -in server.pem -out keystore.jks -passout file:password",
-            "keytool -importcert -noprompt -file ca.crt -keystore truststore.jks -storepass:file password",
-        ] {
-            let (program, arguments) = line.split_once(' ').unwrap();
-            let mut command = Command::new(program);
-            command.args(arguments.split(' ')).current_dir(&secrets);
-            run(program, &mut command, b"", LIMIT).expect_success();
-        }
-        // The user of the image is not the owner.
-        fs::set_permissions(
-            self.path("secrets/keystore.jks"),
-            Permissions::from_mode(0o644),
-        )
-        .unwrap();
-        self.client_options = vec![
-            "-Xsecurity.protocol=ssl".to_owned(),
-            format!("-Xssl.ca.location={secrets}/ca.pem"),
-            format!("-Xssl.certificate.location={secrets}/client.pem"),
-            format!("-Xssl.key.location={secrets}/client.pem"),
-        ];
-    }
-
-    /// Starts a container. `published` has a port of this machine and one of the container.
-    fn start(&mut self, name: &str, published: Option<(u16, u16)>, variables: &str) {
-        let mut arguments = vec![
-            format!("--network={}", self.network),
-            format!("--network-alias={name}"),
-            format!("--hostname={name}"),
-            // The name of a container that has not started yet must not be looked up elsewhere.
-            "--dns=127.0.0.1".to_owned(),
-            format!("--volume={}:/etc/kafka/secrets", self.path("secrets")),
-            format!("--volume={}:/mnt/shared/config", self.path("config")),
-            "--env=CLUSTER_ID=4L6g3nShT-eMCtK--X86sw".to_owned(),
-        ];
-        arguments
-            .extend(published.map(|(outer, inner)| format!("--publish=127.0.0.1:{outer}:{inner}")));
-        arguments.extend(
-            variables
-                .split_whitespace()
-                .map(|variable| format!("--env={variable}")),
-        );
-        arguments.push(self.image.to_owned());
-        let arguments: Vec<_> = arguments.iter().map(String::as_str).collect();
-        self.containers.push(Container::start(&arguments));
-    }
-
-    /// Checks that all containers become healthy, and that a group reads a record.
-    #[track_caller]
-    fn check(&self, port: u16) {
-        for container in &self.containers {
-            container.wait_until_started();
-            let health = || container.exec(&["/etc/kafka/docker/health"]);
-            let passed = poll(LIMIT, || Some(health()).filter(|it| it.status.success()));
-            passed.unwrap_or_else(health).expect_success();
-        }
-        let kcat = |arguments: &[&str]| {
-            let mut command = Command::new("kcat");
-            command.args(["-q", "-b", &format!("localhost:{port}")]);
-            command.args(&self.client_options).args(arguments);
-            run("kcat", &mut command, b"hello\n", LIMIT).expect_success()
-        };
-        kcat(&["-P", "-t", "greetings"]);
-        let read = kcat(&["-G", "readers", "-o", "beginning", "-c", "1", "greetings"]);
-        assert_eq!(read.text(), "hello\n");
-    }
-}
-
-impl Drop for Project {
-    fn drop(&mut self) {
-        self.containers.clear();
-        docker(&["network", "rm", &self.network]);
-    }
 }

@@ -4,4 +4,5 @@ mod compose_examples_of_kafka_work;
 mod containers_accept_usual_settings;
 mod image_finds_its_settings_and_data;
 mod node;
+mod project;
 mod testcontainers_modules_start_the_image;
