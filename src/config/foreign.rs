@@ -50,6 +50,11 @@ const CONSEQUENCES: &[(&[&str], &str)] = &[
          ssl.truststore.*",
     ),
     (
+        &["client.listener.name"],
+        "the users of KAFKA_CLIENT_USERS apply to every listener with SASL, except for those of \
+         controllers",
+    ),
+    (
         &["skip.kraft.storage.init"],
         "empty directories are formatted unless auto.format.enable is false",
     ),
