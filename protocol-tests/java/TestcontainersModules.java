@@ -4,6 +4,7 @@
 
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
@@ -32,8 +33,25 @@ public class TestcontainersModules {
             CompletableFuture.runAsync(() ->
                 test("ConfluentKafkaContainer", new ConfluentKafkaContainer(confluent),
                     ConfluentKafkaContainer::getBootstrapServers)),
-            CompletableFuture.runAsync(() -> testDeprecatedClass(confluent))
+            CompletableFuture.runAsync(() -> testDeprecatedClass(confluent)),
+            CompletableFuture.runAsync(() -> testSasl(apache))
         ).join();
+    }
+
+    // The module has no option for SASL, so its users change the protocol of its listeners.
+    private static void testSasl(DockerImageName image) {
+        String entry = "org.apache.kafka.common.security.plain.PlainLoginModule required"
+            + " username=\"alice\" password=\"alice-secret\" user_alice=\"alice-secret\";";
+        KafkaContainer container = new KafkaContainer(image)
+            .withEnv("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP",
+                "PLAINTEXT:SASL_PLAINTEXT,BROKER:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT")
+            .withEnv("KAFKA_SASL_MECHANISM_INTER_BROKER_PROTOCOL", "PLAIN")
+            .withEnv("KAFKA_LISTENER_NAME_PLAINTEXT_SASL_ENABLED_MECHANISMS", "PLAIN")
+            .withEnv("KAFKA_LISTENER_NAME_PLAINTEXT_PLAIN_SASL_JAAS_CONFIG", entry)
+            .withEnv("KAFKA_LISTENER_NAME_BROKER_SASL_ENABLED_MECHANISMS", "PLAIN")
+            .withEnv("KAFKA_LISTENER_NAME_BROKER_PLAIN_SASL_JAAS_CONFIG", entry);
+        test("KafkaContainer.sasl", container, KafkaContainer::getBootstrapServers,
+            Map.of("security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.jaas.config", entry));
     }
 
     // Many test suites still use the class that was written for images with ZooKeeper.
@@ -46,20 +64,28 @@ public class TestcontainersModules {
     private static <C extends GenericContainer<C>> void test(
         String name, C container, Function<C, String> bootstrapServers
     ) {
+        test(name, container, bootstrapServers, Map.of());
+    }
+
+    private static <C extends GenericContainer<C>> void test(
+        String name, C container, Function<C, String> bootstrapServers, Map<String, Object> security
+    ) {
         long began = System.nanoTime();
         try (container) {
             container.start();
             long started = System.nanoTime();
-            writeAndRead(bootstrapServers.apply(container), name);
+            Map<String, Object> options = new HashMap<>(security);
+            options.put("bootstrap.servers", bootstrapServers.apply(container));
+            writeAndRead(options, name);
             System.out.printf("%s started %d read %d%n",
                 name, (started - began) / 1_000_000, (System.nanoTime() - began) / 1_000_000);
         }
     }
 
-    private static void writeAndRead(String bootstrapServers, String topic) {
+    private static void writeAndRead(Map<String, Object> options, String topic) {
         List<String> written = new ArrayList<>();
         try (KafkaProducer<String, String> producer = new KafkaProducer<>(
-            Map.of("bootstrap.servers", bootstrapServers), new StringSerializer(), new StringSerializer()
+            options, new StringSerializer(), new StringSerializer()
         )) {
             for (int number = 0; number < RECORDS; number++) {
                 written.add(topic + " " + number);
@@ -67,9 +93,9 @@ public class TestcontainersModules {
             }
         }
         List<String> read = new ArrayList<>();
+        options.putAll(Map.of("group.id", "readers", "auto.offset.reset", "earliest"));
         try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(
-            Map.of("bootstrap.servers", bootstrapServers, "group.id", "readers", "auto.offset.reset", "earliest"),
-            new StringDeserializer(), new StringDeserializer()
+            options, new StringDeserializer(), new StringDeserializer()
         )) {
             consumer.subscribe(List.of(topic));
             long deadline = System.nanoTime() + Duration.ofSeconds(30).toNanos();

@@ -1,21 +1,45 @@
-// The Kafka module of Testcontainers for Node.js: testcontainers.js IMAGE
-// Two tests in parallel each start a container of the image, write records and read them with KafkaJS. Prints the
+// The Kafka module of Testcontainers for Node.js: testcontainers.js CERTIFICATES IMAGE
+// Tests in parallel each start a container of the image, write records and read them with KafkaJS. Prints the
 // milliseconds of each test until the container had started, and until all records were read.
+// The directory CERTIFICATES has the files server.pfx and ca.pem for the test with SASL_SSL.
 "use strict";
 
-const { deepStrictEqual } = require("node:assert");
+const { deepStrictEqual, rejects } = require("node:assert");
+const { readFileSync } = require("node:fs");
 const { KafkaContainer } = require("@testcontainers/kafka");
 const { Kafka, logLevel } = require("kafkajs");
 
-const image = process.argv[2];
+const [certificates, image] = process.argv.slice(2);
 const recordCount = 100;
 
-async function test(topic) {
+function test(topic) {
+  return withContainer(new KafkaContainer(image), (container) => writeAndRead(client(container, 9093), topic));
+}
+
+// The module creates the user with `kafka-storage format --add-scram`.
+function testSasl() {
+  const [port, mechanism] = [9096, "SCRAM-SHA-512"];
+  const secured = new KafkaContainer(image).withSaslSslListener({
+    port,
+    sasl: { mechanism, user: { name: "alice", password: "alice-secret" } },
+    keystore: { content: readFileSync(`${certificates}/server.pfx`), passphrase: "store-secret" },
+  });
+  const ssl = { ca: [readFileSync(`${certificates}/ca.pem`)] };
+  const login = (password) => ({ ssl, sasl: { mechanism, username: "alice", password } });
+  return withContainer(secured, async (container) => {
+    await writeAndRead(client(container, port, login("alice-secret")), "secured");
+    const stranger = client(container, port, { ...login("wrong"), logLevel: logLevel.NOTHING }).admin();
+    await rejects(stranger.connect(), { name: "KafkaJSSASLAuthenticationError" });
+    await stranger.disconnect();
+  });
+}
+
+async function withContainer(definition, use) {
   const began = performance.now();
-  const container = await new KafkaContainer(image).withKraft().start();
+  const container = await definition.withKraft().start();
   try {
     const started = performance.now();
-    await writeAndRead(`${container.getHost()}:${container.getMappedPort(9093)}`, topic);
+    await use(container);
     const read = performance.now();
     console.log("KafkaContainer started", Math.round(started - began), "read", Math.round(read - began));
   } finally {
@@ -23,8 +47,12 @@ async function test(topic) {
   }
 }
 
-async function writeAndRead(broker, topic) {
-  const kafka = new Kafka({ brokers: [broker], logLevel: logLevel.ERROR, connectionTimeout: 30000 });
+function client(container, port, options = {}) {
+  const brokers = [`${container.getHost()}:${container.getMappedPort(port)}`];
+  return new Kafka({ brokers, logLevel: logLevel.ERROR, connectionTimeout: 30000, ...options });
+}
+
+async function writeAndRead(kafka, topic) {
   const expected = Array.from({ length: recordCount }, (_, number) => `${topic} ${number}`);
 
   const producer = kafka.producer({ allowAutoTopicCreation: true });
@@ -51,7 +79,7 @@ async function writeAndRead(broker, topic) {
   deepStrictEqual(read, expected);
 }
 
-Promise.all(["first", "second"].map(test)).catch((error) => {
+Promise.all([test("first"), test("second"), testSasl()]).catch((error) => {
   console.error(error);
   process.exitCode = 1;
 });

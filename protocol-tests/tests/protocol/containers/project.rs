@@ -8,7 +8,7 @@ use std::time::Duration;
 use protocol_tests::broker::free_port;
 use protocol_tests::certificates;
 use protocol_tests::containers::{Container, docker, image_under_test};
-use protocol_tests::process::run;
+use protocol_tests::process::{Output, run};
 use protocol_tests::wait::poll;
 use tempfile::TempDir;
 
@@ -22,9 +22,9 @@ pub(super) struct Project {
     image: &'static str,
     network: String,
     directory: TempDir,
-    containers: Vec<Container>,
-    /// The options of kcat for TLS.
-    client_options: Vec<String>,
+    pub(super) containers: Vec<Container>,
+    /// The options of kcat for TLS and SASL.
+    pub(super) client_options: Vec<String>,
 }
 
 impl Project {
@@ -77,6 +77,18 @@ impl Project {
 
     /// Starts a container. `published` has a port of this machine and one of the container.
     pub(super) fn start(&mut self, name: &str, published: Option<(u16, u16)>, variables: &str) {
+        let variables = variables.split_whitespace().map(|it| format!("--env={it}"));
+        self.start_with(name, published, variables.collect(), &[]);
+    }
+
+    /// Starts a container with further options of `docker run`, and a command unless it is empty.
+    pub(super) fn start_with(
+        &mut self,
+        name: &str,
+        published: Option<(u16, u16)>,
+        options: Vec<String>,
+        command: &[&str],
+    ) {
         let mut arguments = vec![
             format!("--network={}", self.network),
             format!("--network-alias={name}"),
@@ -89,14 +101,11 @@ impl Project {
         ];
         arguments
             .extend(published.map(|(outer, inner)| format!("--publish=127.0.0.1:{outer}:{inner}")));
-        arguments.extend(
-            variables
-                .split_whitespace()
-                .map(|variable| format!("--env={variable}")),
-        );
+        arguments.extend(options);
         arguments.push(self.image.to_owned());
         let arguments: Vec<_> = arguments.iter().map(String::as_str).collect();
-        self.containers.push(Container::start(&arguments));
+        self.containers
+            .push(Container::start(&[&arguments, command].concat()));
     }
 
     /// Checks that all containers become healthy, and that a group reads a record.
@@ -108,15 +117,21 @@ impl Project {
             let passed = poll(LIMIT, || Some(health()).filter(|it| it.status.success()));
             passed.unwrap_or_else(health).expect_success();
         }
-        let kcat = |arguments: &[&str]| {
-            let mut command = Command::new("kcat");
-            command.args(["-q", "-b", &format!("localhost:{port}")]);
-            command.args(&self.client_options).args(arguments);
-            run("kcat", &mut command, b"hello\n", LIMIT).expect_success()
-        };
-        kcat(&["-P", "-t", "greetings"]);
-        let read = kcat(&["-G", "readers", "-o", "beginning", "-c", "1", "greetings"]);
-        assert_eq!(read.text(), "hello\n");
+        self.kcat(port, &["-P", "-t", "greetings"]).expect_success();
+        let read = self.kcat(
+            port,
+            &["-G", "readers", "-o", "beginning", "-c", "1", "greetings"],
+        );
+        assert_eq!(read.expect_success().text(), "hello\n");
+    }
+
+    /// Runs kcat with the input `hello`.
+    #[track_caller]
+    pub(super) fn kcat(&self, port: u16, arguments: &[&str]) -> Output {
+        let mut command = Command::new("kcat");
+        command.args(["-b", &format!("localhost:{port}")]);
+        command.args(&self.client_options).args(arguments);
+        run("kcat", &mut command, b"hello\n", LIMIT)
     }
 }
 

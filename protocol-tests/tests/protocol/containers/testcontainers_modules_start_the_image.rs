@@ -6,13 +6,14 @@ use std::process::Command;
 use std::time::Duration;
 
 use protocol_tests::containers::image_under_test;
-use protocol_tests::java;
 use protocol_tests::process::run;
 use protocol_tests::tools::tools_dir;
+use protocol_tests::wait::LIMIT;
+use protocol_tests::{certificates, java};
 
 #[test]
 fn java_tests_start_containers_with_each_class() {
-    expect_containers(3, || java::program("TestcontainersModules.java", &[]));
+    expect_containers(4, || java::program("TestcontainersModules.java", &[]));
 }
 
 #[test]
@@ -28,10 +29,17 @@ fn python_tests_start_containers() {
 
 #[test]
 fn node_tests_start_containers() {
-    expect_containers(2, || {
+    let directory = tempfile::tempdir().unwrap();
+    expect_containers(3, || {
+        certificates::create(directory.path());
+        let mut openssl = Command::new("openssl");
+        let export = "pkcs12 -export -in server.pem -out server.pfx -passout pass:store-secret";
+        openssl.args(export.split(' ')).current_dir(&directory);
+        run("openssl", &mut openssl, b"", LIMIT).expect_success();
         let mut command = Command::new("node");
         command
             .arg(source("node/testcontainers.js"))
+            .arg(directory.path())
             .env("NODE_PATH", tools_dir().join("node/node_modules"));
         command
     });
