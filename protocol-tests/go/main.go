@@ -1,6 +1,7 @@
 // franz-go: client BOOTSTRAP write|read TOPICS... or client BOOTSTRAP member TOPIC GROUP eager|cooperative
 // kafka-go: client BOOTSTRAP kafka-go-member TOPIC GROUP; a large group: see scale.go
 // Load on a cluster: client BOOTSTRAP load TOPIC PARTITIONS
+// Logins with SASL: client BOOTSTRAP logins TOKEN_URL AUTHORITY
 // python/story.py defines the records, python/kafka_python_client.py describes the tasks.
 package main
 
@@ -54,6 +55,10 @@ func main() {
 			return number
 		}
 		scale(bootstrap, os.Args[3], number(4), number(5), time.Duration(number(6))*time.Millisecond)
+		return
+	}
+	if task == "logins" {
+		logins(os.Args[3], os.Args[4])
 		return
 	}
 	if task == "kafka-go-member" {

@@ -35,6 +35,7 @@ const SHARES: &[(&str, Share)] = &[
     ("groups_outlast_a_full_disk", Share::None),
     ("clients_keep_to_their_quotas", Share::None),
     ("kcat_returns_every_byte", Share::None),
+    ("clients_log_in::sessions", Share::None),
     ("protocol::containers", Share::None),
     ("quorum_survives_lost_controllers", Share::None),
     ("acls_are_enforced", Share::None),

@@ -3,6 +3,7 @@
 mod acl_tools_match_kafka;
 mod acls_are_enforced;
 mod clients_keep_to_their_quotas;
+mod clients_log_in;
 mod clients_use_tls;
 mod key_stores_are_used_and_renewed;
 mod logins_are_required;
