@@ -40,6 +40,10 @@ pub(super) const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The least time between the beginnings of two re-authentications, as in Kafka.
 const RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
+/// The time between a refusal and the end of its connection. kafka-python discards a response that
+/// it reads together with the end, and then reports a lost connection instead of the failed login.
+const CLOSE_DELAY: Duration = Duration::from_millis(100);
+
 /// The largest misplaced request that is decoded for its refusal, which can be many times larger.
 const REFUSED_REQUEST_BYTES_MAX: usize = 4 << 10;
 
@@ -296,10 +300,11 @@ impl<'a, S: Service> Login<'a, S> {
         self.log(rejection);
         self.socket.release_buffer();
         clock::sleep(self.authentication.sasl.failure_delay).await;
-        match self.socket.write(response).await {
-            Ok(()) => LoginFailure::Refused,
-            Err(error) => error.into(),
+        if let Err(error) = self.socket.write(response).await {
+            return error.into();
         }
+        clock::sleep(CLOSE_DELAY).await;
+        LoginFailure::Refused
     }
 
     /// Ends the login without a response.
