@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AlterPartitionRequest, AssignReplicasToDirsRequest,
     BrokerHeartbeatRequest, BrokerRegistrationRequest, ControllerRegistrationRequest,
-    CreateTopicsRequest, EnvelopeRequest,
+    CreateTopicsRequest, DescribeAclsRequest, EnvelopeRequest,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use parking_lot::Mutex;
@@ -209,7 +209,7 @@ macro_rules! with_one_error_code {
 
 with_one_error_code! {
     AllocateProducerIdsRequest AssignReplicasToDirsRequest BrokerHeartbeatRequest
-    BrokerRegistrationRequest ControllerRegistrationRequest EnvelopeRequest
+    BrokerRegistrationRequest ControllerRegistrationRequest DescribeAclsRequest EnvelopeRequest
 }
 
 impl ControllerRequest for AlterPartitionRequest {

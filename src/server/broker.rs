@@ -11,7 +11,7 @@ use super::lifecycle::Lifecycle;
 use super::listeners::BoundListeners;
 use super::parts::NodeParts;
 use super::publish::{BrokerParts, Publisher};
-use super::{assignments, authorization, registration, settings, unsupported};
+use super::{assignments, authorization, registration, security_hints, settings, unsupported};
 use crate::api::ApiDispatcher;
 use crate::api::context::BrokerServices;
 use crate::api::state::fetch_session::FetchSessionCache;
@@ -89,6 +89,10 @@ impl Broker {
         let image = node.applied.borrow().image.clone();
         unsupported::warn_of_unsupported_features(config, &image);
         authorization::warn_of_open_access(config, &image);
+        if node.authorizer.is_some() && !node.quorum.is_only_voter() {
+            let check = security_hints::warn_of_controller_without_authorizer(route.channel());
+            node.tasks.spawn_until_stopped("authorizer-check", check);
+        }
         unsupported::warn_of_overridden_min_isr(config, &image);
         let (loading, known) = (replicas.clone(), image.clone());
         let loaded = tasks::spawn_blocking(move || loading.load_logs(&known)).await;

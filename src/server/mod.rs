@@ -21,6 +21,7 @@
 //! - `dirs`: opens the data directories at the start.
 //! - `metrics`: metrics for Prometheus.
 //! - `unsupported`: warnings about requested features that this release does not support.
+//! - `security_hints`: warnings about options that seem to protect a node, but do not.
 //! - `settings`: derives the settings of the quorum and the controller from the options.
 
 mod assignments;
@@ -42,6 +43,7 @@ mod parts;
 mod preflight;
 mod publish;
 mod registration;
+mod security_hints;
 mod settings;
 mod shared_addresses;
 mod unsupported;

@@ -15,7 +15,7 @@ use super::metrics::{self, Metrics};
 use super::parts::NodeParts;
 use super::preflight::StartPlan;
 use super::publish::Publisher;
-use super::{authorization, controller, dirs, preflight, registration, settings};
+use super::{authorization, controller, dirs, preflight, registration, security_hints, settings};
 use crate::base::NodeId;
 use crate::client::ControllerRoute;
 use crate::config::BrokerConfig;
@@ -49,6 +49,7 @@ impl Node {
         config: BrokerConfig,
         metrics_address: Option<SocketAddr>,
     ) -> Result<Self, Fault> {
+        security_hints::warn_of_ineffective_options(&config);
         let authorizer = authorization::new_authorizer(&config)?;
         let id = NodeId(config.node_id);
         let plan = preflight::check(&config)?;

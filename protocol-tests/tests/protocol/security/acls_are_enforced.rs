@@ -365,3 +365,17 @@ fn voters_without_sasl_need_no_super_users_while_everyone_is_allowed() {
     cluster.restart(3);
     cluster.wait_until_in_sync("orders");
 }
+
+#[test]
+fn a_broker_warns_of_a_controller_without_an_authorizer() {
+    skip_unless_barnabas!();
+    let mut cluster = Cluster::prepare(
+        &[(Barnabas, Roles::Controller), (Barnabas, Roles::Broker)],
+        &[],
+    );
+    cluster.node_mut(2).set_option(AUTHORIZER.0, AUTHORIZER.1);
+    cluster.start_all();
+    cluster
+        .node(2)
+        .wait_for_log("the active controller has no authorizer");
+}
