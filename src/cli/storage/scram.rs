@@ -89,10 +89,13 @@ fn parse_fields(list: &str) -> Result<BTreeMap<&str, &str>, String> {
         .ok_or("Expected configuration string to start with [")?
         .strip_suffix(']')
         .ok_or("Expected configuration string to end with ]")?;
+    let mut follows_password = false;
     let fields = list.trim_end_matches(',').split(',').map(|field| {
+        let shown = if follows_password { "[hidden]" } else { field };
+        follows_password |= field.starts_with("password=");
         let (key, value) = field
             .split_once('=')
-            .ok_or_else(|| format!("No equals sign found in SCRAM component: {field}"))?;
+            .ok_or_else(|| format!("No equals sign found in SCRAM component: {shown}"))?;
         let unquoted = value.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
         Ok((key, unquoted.unwrap_or(value)))
     });
@@ -130,6 +133,12 @@ mod tests {
         assert_ne!(first.salt, second.salt);
         assert_ne!(first.stored_key, second.stored_key);
         assert_eq!(first.iterations, 4096);
+    }
+
+    #[test]
+    fn the_rest_of_a_password_with_a_comma_is_not_shown() {
+        let error = parse_credential("SCRAM-SHA-256=[name=a,password=b,rest]").unwrap_err();
+        assert!(error.ends_with("component: [hidden]"), "{error}");
     }
 
     #[test]

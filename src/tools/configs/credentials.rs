@@ -13,6 +13,8 @@ use kafka_protocol::messages::{
 use super::changes::Changes;
 use super::failure::{Failure, request_error};
 use crate::client::{Cluster, Target};
+use crate::config::broker;
+use crate::config::key::ConfigKey;
 use crate::protocol::error::ErrorCode;
 use crate::security::scram::{ITERATIONS, Mechanism, new_salt};
 use crate::tools::exception::Exception;
@@ -122,12 +124,15 @@ fn parse_credential(text: &str) -> Option<(i32, &str)> {
     Some((iterations, rest.strip_prefix("password=")?))
 }
 
-/// Returns the value of `--add-config` up to its first credential, since a password may contain
-/// any separator.
+/// Returns the value of `--add-config` up to its first credential or secret option, since a password
+/// may contain any separator.
 pub(super) fn without_passwords(list: &str) -> String {
-    let key = list.find("SCRAM-");
-    match key.and_then(|at| Some(at + list[at..].find('=')?)) {
-        Some(end) => format!("{}={HIDDEN}", &list[..end]),
+    let is_secret = |(end, _): &(usize, &str)| {
+        let name = list[..*end].rsplit(',').next().unwrap_or_default().trim();
+        name.contains("SCRAM-") || broker::find_option(name).is_some_and(ConfigKey::is_sensitive)
+    };
+    match list.match_indices('=').find(is_secret) {
+        Some((end, _)) => format!("{}={HIDDEN}", &list[..end]),
         None => list.to_owned(),
     }
 }
@@ -151,5 +156,10 @@ mod tests {
         let printed = without_passwords("a=1,SCRAM-SHA-256=[password=x],y]");
         assert_eq!(printed, "a=1,SCRAM-SHA-256=[hidden]");
         assert_eq!(without_passwords("a=1"), "a=1");
+        let jaas = "listener.name.a.plain.sasl.jaas.config";
+        assert_eq!(
+            without_passwords(&format!("{jaas}=[M user_a=x;]")),
+            format!("{jaas}=[hidden]")
+        );
     }
 }
