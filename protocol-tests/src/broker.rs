@@ -282,6 +282,20 @@ impl Broker {
         run_stock_tool("kafka-storage", &[&arguments[..], options].concat(), b"").expect_success();
     }
 
+    /// Formats the log directory with `barnabas format` and this value of `--add-scram`.
+    #[track_caller]
+    pub fn format_with_user(&self, user: &str) {
+        let mut command = Command::new(binary());
+        command.args(["format", "-t", CLUSTER_ID, "--add-scram", user, "-c"]);
+        crate::process::run(
+            "barnabas format",
+            command.arg(self.write_properties()),
+            b"",
+            LIMIT,
+        )
+        .expect_success();
+    }
+
     fn properties(&self) -> String {
         let of_cluster = self.cluster_properties.clone();
         let mut text = of_cluster.unwrap_or_else(|| self.single_node_properties());

@@ -139,7 +139,9 @@ fn initial_voters(config: &BrokerConfig, call: &Call) -> Result<Vec<Voter>, Stri
     if is_standalone {
         return standalone_voter(config).map(|voter| vec![voter]);
     }
-    if !call.has("--no-initial-controllers") && config.roles.controller {
+    // Without a listener for controllers, which Kafka requires, the node is the only voter.
+    let has_listener = !config.endpoints.controller_names.is_empty();
+    if !call.has("--no-initial-controllers") && config.roles.controller && has_listener {
         return Err(
             "Because controller.quorum.voters is not set on this controller, you must specify one \
              of the following: --standalone, --initial-controllers, or --no-initial-controllers."

@@ -8,7 +8,7 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{
     DescribeConfigsRequest, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
 };
-use protocol_tests::broker::{CLUSTER_ID, binary};
+use protocol_tests::broker::binary;
 use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::probes::{ProbeOutcome, ProbeSet};
@@ -19,6 +19,8 @@ use protocol_tests::{Broker, skip_unless_barnabas};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
+
+const BOB: &str = "SCRAM-SHA-256=[name=bob,password=hunter2]";
 
 /// A node whose only listener for clients has PLAIN, with `alice`, and SCRAM-SHA-256.
 fn prepare(password: &str) -> Broker {
@@ -53,18 +55,7 @@ fn prepare(password: &str) -> Broker {
 /// The same, running, with the password `hunter2` and the SCRAM user `bob`, who has it too.
 fn start() -> Broker {
     let mut broker = prepare("hunter2");
-    let config = broker.write_properties();
-    let user = "SCRAM-SHA-256=[name=bob,password=hunter2]";
-    let arguments = [
-        "format",
-        "-t",
-        CLUSTER_ID,
-        "-c",
-        utf8(&config),
-        "--add-scram",
-        user,
-    ];
-    run_built_in_tool("storage", &arguments, b"").expect_success();
+    broker.format_with_user(BOB);
     broker.restart();
     broker
 }
@@ -235,6 +226,27 @@ fn a_thousand_strangers_take_little_memory_and_delay_nobody() {
     broker.stop();
     let lines = broker.output().matches("Failed authentication").count();
     assert!((100..500).contains(&lines), "{lines}");
+}
+
+#[test]
+fn a_node_without_a_controller_listener_is_formatted_with_a_user() {
+    skip_unless_barnabas!();
+    let mut broker = Broker::prepare(&[]);
+    broker.format_with_user(BOB);
+    broker.restart();
+    let bootstrap = broker.bootstrap();
+    let arguments = [
+        "--bootstrap-server",
+        &bootstrap,
+        "--describe",
+        "--user",
+        "bob",
+    ];
+    let described = run_built_in_tool("configs", &arguments, b"").stdout;
+    assert!(
+        described.contains("SCRAM-SHA-256=iterations=4096"),
+        "{described}"
+    );
 }
 
 #[test]

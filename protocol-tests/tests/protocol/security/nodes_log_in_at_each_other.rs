@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use protocol_tests::BrokerKind::{self, ApacheKafka, Barnabas};
-use protocol_tests::broker::{CLUSTER_ID, binary, free_port};
+use protocol_tests::broker::{binary, free_port};
 use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::cluster::{Cluster, Roles, STEADY_QUORUM};
 use protocol_tests::log_dirs::utf8;
@@ -67,18 +67,7 @@ fn prepare(nodes: &[(BrokerKind, Roles)], for_controllers: &str) -> Cluster {
             listeners += &format!(",CONTROLLER://{}", node.controller_address());
         }
         node.set_option("listeners", &listeners);
-        let config = node.write_properties();
-        let user = "SCRAM-SHA-512=[name=node,password=first]";
-        let arguments = [
-            "format",
-            "-t",
-            CLUSTER_ID,
-            "-c",
-            utf8(&config),
-            "--add-scram",
-            user,
-        ];
-        run_built_in_tool("storage", &arguments, b"").expect_success();
+        node.format_with_user("SCRAM-SHA-512=[name=node,password=first]");
     }
     cluster
 }
