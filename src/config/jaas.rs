@@ -124,6 +124,10 @@ impl<'a> Parser<'a> {
         if QUOTES.contains(&first) {
             return self.quoted(first).map(|text| Some(Token::Text(text)));
         }
+        if ['“', '”', '„', '‘', '’'].contains(&first) {
+            // Java would take them for a part of the password.
+            return Err(self.error("a value in JAAS config has typographic quotes: write \""));
+        }
         let ends_word = |(at, c): &(usize, char)| {
             let is_comment =
                 self.rest[*at..].starts_with("//") || self.rest[*at..].starts_with("/*");
@@ -250,6 +254,7 @@ mod tests {
             ("A required password=\"hunter2;", "closing quote"),
             ("A required # user_a=\"hunter2\";", "Value not specified"),
             ("A required; B required;", "more than 1"),
+            ("A required password=“hunter2”;", "typographic quotes"),
             ("A required /* hunter2", "does not end"),
         ] {
             let error = parse_option(text).unwrap_err().to_string();
