@@ -325,6 +325,11 @@ impl Connection {
 
     fn disconnected(&self, source: io::Error) -> ClientError {
         let address = self.address.clone();
+        // The first request is ApiVersions, which a listener with SASL serves without a login.
+        let source = match self.correlation_id {
+            2 => explain_end(source, "the listener may require a login with SASL"),
+            _ => source,
+        };
         // With TLS 1.3, a broker rejects the certificate of a client after the handshake.
         match is_tls_error(&source) {
             true => ClientError::TlsFailed { address, source },
@@ -353,7 +358,20 @@ async fn connect(
     };
     let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
     let secured = TlsConnector::from(config.clone()).connect(name, stream);
-    Ok((Box::new(secured.await?), ends))
+    let hint = "the server may not use TLS on this port";
+    let stream = secured.await.map_err(|error| explain_end(error, hint))?;
+    Ok((Box::new(stream), ends))
+}
+
+/// Adds the usual cause to the error of a connection that the other side has closed.
+fn explain_end(error: io::Error, hint: &str) -> io::Error {
+    match error.kind() == io::ErrorKind::UnexpectedEof {
+        true => io::Error::new(
+            error.kind(),
+            format!("the other side has closed it; {hint}"),
+        ),
+        false => error,
+    }
 }
 
 /// Whether the other side or its certificate is the cause, so that another attempt would fail too.

@@ -305,6 +305,10 @@ fn the_built_in_tools_log_in_or_name_the_cause() {
             "Could not find a 'KafkaClient' entry",
         ),
         (String::new(), "GSSAPI (Kerberos)"),
+        (
+            "security.protocol=PLAINTEXT\ndefault.api.timeout.ms=1".to_owned(),
+            "may require a login",
+        ),
     ] {
         let (status, text) = list(options);
         assert!(
