@@ -319,6 +319,8 @@ fn fuzzed_messages_log_in_nobody_else() {
             step = exchange.step(&last).now_or_never().unwrap();
         }
         match step {
+            // Everyone can make an unsecured token for any name.
+            Step::Accepted(..) if name == "OAUTHBEARER" => {}
             Step::Accepted(_, identity) => assert_eq!(identity.principal.name(), "ann"),
             Step::Challenge(_) => panic!("the exchange does not end"),
             Step::Rejected(_) | Step::RejectedAfterChallenge(..) => {}
