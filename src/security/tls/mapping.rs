@@ -386,7 +386,10 @@ mod tests {
                 true => (fuzz::mutate_text(rng, sample[0], WORDS), sample[1].into()),
                 false => (sample[0].into(), fuzz::mutate_text(rng, sample[1], WORDS)),
             };
-            if let Ok(rules) = MappingRules::parse(&rules) {
+            // The work grows with the square of a rule's groups, which only its operator can add.
+            if rules.len() <= 1000
+                && let Ok(rules) = MappingRules::parse(&rules)
+            {
                 let _ = rules.apply(&name);
             }
         });
