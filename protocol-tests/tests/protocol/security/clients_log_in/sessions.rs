@@ -29,10 +29,10 @@ fn consumers_outlast_their_tokens_and_sessions() {
         Library::FranzGo,
         Library::KafkaJs,
     ]
-    .map(|library| setup.client(library));
+    .map(|client_library| setup.client(client_library));
     let (mut topics, mut waiting) = (Vec::new(), BTreeSet::new());
     for (at, client) in clients.iter_mut().enumerate() {
-        let name = format!("{:?}", client.library);
+        let name = format!("{:?}", client.client_library);
         for (listener, mechanism, user) in [
             (Listener::Tls, "OAUTHBEARER", format!("brief-{name}")),
             (Listener::Brief, "SCRAM-SHA-256", name),

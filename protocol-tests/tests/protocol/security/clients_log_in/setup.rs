@@ -231,10 +231,10 @@ impl Setup {
             .wait_for_line(from, |line| line == "rotated", LIMIT);
     }
 
-    pub(super) fn client(&self, library: Library) -> Client<'_> {
+    pub(super) fn client(&self, client_library: Library) -> Client<'_> {
         let (broker, url, authority) = (&self.broker, self.token_url(false), self.file("ca.pem"));
         let python = |name| start_python_script("logins.py", broker, &[&url, &authority, name]);
-        let program = match library {
+        let program = match client_library {
             Library::Java => start_java_source("Logins.java", broker, &[&url, &authority]),
             Library::Librdkafka => python("librdkafka"),
             Library::KafkaPython => python("kafka-python"),
@@ -244,7 +244,7 @@ impl Setup {
         };
         Client {
             setup: self,
-            library,
+            client_library,
             program,
             tasks: 0,
         }
@@ -254,7 +254,7 @@ impl Setup {
 /// A program that runs the tasks of `python/logins.py`. A `login` is `MECHANISM USER PASSWORD`.
 pub(super) struct Client<'a> {
     setup: &'a Setup,
-    pub(super) library: Library,
+    pub(super) client_library: Library,
     program: RunningProgram,
     tasks: usize,
 }
@@ -263,7 +263,7 @@ impl Client<'_> {
     /// Starts a task on a new topic, and returns the name of the topic.
     pub(super) fn start(&mut self, task: &str, listener: Listener, login: &str) -> String {
         self.tasks += 1;
-        let topic = format!("{:?}-{}", self.library, self.tasks);
+        let topic = format!("{:?}-{}", self.client_library, self.tasks);
         Connection::open(&self.setup.broker).create_topic_with_leaders(&topic, 1);
         let (protocol, address) = (listener.protocol(), self.setup.address(listener));
         self.program
