@@ -10,9 +10,10 @@ use kafka_protocol::messages::{
 };
 use protocol_tests::broker::binary;
 use protocol_tests::built_in_tools::run_built_in_tool;
-use protocol_tests::log_dirs::utf8;
+use protocol_tests::log_dirs::{prepare_with_kafka_data, utf8};
 use protocol_tests::probes::{ProbeOutcome, ProbeSet};
 use protocol_tests::process::run;
+use protocol_tests::tools::kcat;
 use protocol_tests::wait::LIMIT;
 use protocol_tests::wire::{Connection, frame, metadata, str_bytes, with_length_prefix};
 use protocol_tests::{Broker, skip_unless_barnabas};
@@ -226,6 +227,29 @@ fn a_thousand_strangers_take_little_memory_and_delay_nobody() {
     broker.stop();
     let lines = broker.output().matches("Failed authentication").count();
     assert!((100..500).contains(&lines), "{lines}");
+}
+
+#[test]
+fn the_users_in_a_directory_of_apache_kafka_log_in() {
+    skip_unless_barnabas!();
+    let settings = [
+        (
+            "listener.security.protocol.map",
+            "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+        ),
+        ("sasl.enabled.mechanisms", "SCRAM-SHA-256,SCRAM-SHA-512"),
+        ("sasl.mechanism.inter.broker.protocol", "SCRAM-SHA-256"),
+    ];
+    let mut broker = prepare_with_kafka_data("clean", &settings);
+    broker.restart();
+    for (user, bits) in [("admin", 256), ("alice", 256), ("alice", 512)] {
+        let line = format!(
+            "-L -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=SCRAM-SHA-{bits} \
+             -X sasl.username={user} -X sasl.password={user}-secret"
+        );
+        let listed = kcat(&broker, &line.split(' ').collect::<Vec<_>>());
+        assert!(String::from_utf8_lossy(&listed).contains(" 1 brokers:"));
+    }
 }
 
 #[test]
