@@ -210,11 +210,11 @@ fn check_group_and_then(options: &[(&str, &str)], start: StartMember<'_>, check_
         .nth(1)
         .and_then(|count| count.parse().ok());
     let produced = produced.expect("a count");
-    wait_until_all_is_committed(&broker);
+    let added = wait_until_all_is_committed(&broker);
     check_more(&broker);
     members[4..].iter_mut().for_each(GroupMember::stop);
     let diaries: Vec<_> = members.iter().map(MemberEvents::of).collect();
-    check_events(&broker, produced, &diaries);
+    check_events(&broker, produced, added, &diaries);
 }
 
 /// A group member, and the time at which it was killed, if it was.
@@ -283,13 +283,26 @@ fn wait_until_each_member_reads(members: &[GroupMember]) {
     }
 }
 
+/// A rebalance can refuse the last commit of a member that keeps its partitions, and members commit
+/// only after a record. So a partition that stays behind gets another one; returns their number.
 /// At the time limit, the checks of the events name what is missing.
-fn wait_until_all_is_committed(broker: &Broker) {
-    let mut client = Connection::open(broker);
-    let ends = log_end_offsets(&mut client);
-    poll(LIMIT, || {
-        (committed_offsets(&mut client) == ends).then_some(())
-    });
+fn wait_until_all_is_committed(broker: &Broker) -> usize {
+    const PATIENCE: Duration = Duration::from_secs(10);
+    let (mut client, mut added) = (Connection::open(broker), 0);
+    for _ in 0..LIMIT.as_secs() / PATIENCE.as_secs() {
+        let ends = log_end_offsets(&mut client);
+        let is_done = || (committed_offsets(&mut client) == ends).then_some(());
+        if poll(PATIENCE, is_done).is_some() {
+            break;
+        }
+        let committed = committed_offsets(&mut client);
+        for (partition, _) in ends.iter().filter(|it| committed.get(it.0) != Some(it.1)) {
+            let arguments = ["-P", "-t", "t", "-p", &partition.to_string()];
+            kcat_with_input(broker, &arguments, b"again\n");
+            added += 1;
+        }
+    }
+    added
 }
 
 fn log_end_offsets(client: &mut Connection) -> BTreeMap<i32, i64> {
@@ -393,7 +406,7 @@ fn read_values(diaries: &[MemberEvents]) -> BTreeSet<&str> {
         .collect()
 }
 
-fn check_events(broker: &Broker, produced: usize, diaries: &[MemberEvents]) {
+fn check_events(broker: &Broker, produced: usize, added: usize, diaries: &[MemberEvents]) {
     let got = read_values(diaries);
     let missing: Vec<_> = (0..produced)
         .filter(|number| !got.contains(number.to_string().as_str()))
@@ -413,7 +426,11 @@ fn check_events(broker: &Broker, produced: usize, diaries: &[MemberEvents]) {
     check_commits_never_decrease(diaries);
     check_partitions_have_one_owner(diaries);
     let stored = usize::try_from(ends.values().sum::<i64>());
-    assert_eq!(stored, Ok(produced + 1), "each record is stored once");
+    assert_eq!(
+        stored,
+        Ok(produced + 1 + added),
+        "each record is stored once"
+    );
 }
 
 fn check_commits_never_decrease(diaries: &[MemberEvents]) {
