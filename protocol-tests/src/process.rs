@@ -179,7 +179,9 @@ impl RunningProgram {
     /// Writes a line to the standard input of the program.
     pub fn write_line(&mut self, line: &str) {
         let stdin = self.stdin.as_mut().expect("its standard input is open");
-        writeln!(stdin, "{line}")
+        // One write: a program may end at the text, and a later line end would then fail.
+        stdin
+            .write_all(format!("{line}\n").as_bytes())
             .and_then(|()| stdin.flush())
             .unwrap_or_else(|error| {
                 panic!("{} does not read its standard input: {error}", self.name);
