@@ -89,6 +89,26 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "http",
+        &[
+            "base",
+            "os",
+            "protocol",
+            "config",
+            "client",
+            "security",
+            "log",
+            "machine",
+            "metadata",
+            "controller",
+            "quorum",
+            "replica",
+            "coordinator",
+            "net",
+            "api",
+        ],
+    ),
+    (
         "server",
         &[
             "base",
@@ -106,6 +126,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "coordinator",
             "net",
             "api",
+            "http",
         ],
     ),
     (

@@ -28,6 +28,7 @@ const ALIASES: &[(&str, &str)] = &[
     ("replica::retention", "replica::background::retention"),
     ("replica::startup", "replica::dirs::startup"),
     ("replica::truncation", "replica::replication::truncation"),
+    ("server::metrics", "http"),
 ];
 
 /// Returns an entry of a filter, such as `barnabas::replica::fetcher=debug`, and the same entry for

@@ -19,7 +19,6 @@
 //! - `preflight`: compares options and directories before anything is written.
 //! - `membership`: decides whether the node is alone or a member of a cluster.
 //! - `dirs`: opens the data directories at the start.
-//! - `metrics`: metrics for Prometheus.
 //! - `unsupported`: warnings about requested features that this release does not support.
 //! - `security_hints`: warnings about options that seem to protect a node, but do not.
 //! - `settings`: derives the settings of the quorum and the controller from the options.
@@ -36,7 +35,6 @@ mod fault;
 mod lifecycle;
 mod listeners;
 mod membership;
-mod metrics;
 pub(crate) mod node;
 mod option_rules;
 mod parts;

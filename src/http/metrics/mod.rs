@@ -34,7 +34,7 @@ const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The metrics of this node.
-pub(super) struct Metrics {
+pub(crate) struct Metrics {
     node: NodeId,
     /// The replicas of a broker.
     replicas: Option<Arc<ReplicaManager>>,
@@ -210,7 +210,7 @@ fn register<M: Collector + Clone + 'static>(
 }
 
 impl Metrics {
-    pub(super) fn new(
+    pub(crate) fn new(
         node: NodeId,
         replicas: Option<Arc<ReplicaManager>>,
         quorum: Option<QuorumView>,
@@ -247,7 +247,7 @@ impl Metrics {
     }
 
     /// Serves metrics to clients until the task group stops.
-    pub(super) fn serve(self, listener: TcpListener, tasks: &Tasks) {
+    pub(crate) fn serve(self, listener: TcpListener, tasks: &Tasks) {
         let (this, stop) = (Arc::new(self), tasks.clone());
         tasks.spawn("metrics", async move {
             tokio::select! {
@@ -315,7 +315,7 @@ impl Metrics {
 }
 
 /// Listens on the address for metrics clients.
-pub(super) async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
+pub(crate) async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     let listener = TcpListener::bind(address).await?;
     info!(
         "serving metrics at http://{}/metrics",
