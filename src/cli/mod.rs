@@ -20,7 +20,6 @@ mod storage;
 
 use std::ffi::OsString;
 use std::io::Write;
-use std::net::SocketAddr;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
@@ -90,7 +89,7 @@ pub(crate) fn run() -> ExitCode {
         .build();
     match runtime {
         Ok(runtime) => {
-            let code = runtime.block_on(run_node(config, start.metrics));
+            let code = runtime.block_on(run_node(config));
             runtime.shutdown_background();
             code
         }
@@ -192,13 +191,13 @@ fn fail(why: &str) -> ExitCode {
     ExitCode::FAILURE
 }
 
-async fn run_node(config: BrokerConfig, metrics: Option<SocketAddr>) -> ExitCode {
+async fn run_node(config: BrokerConfig) -> ExitCode {
     let mut signals = match StopSignals::install() {
         Ok(signals) => signals,
         Err(why) => return fail(&format!("cannot install signal handlers: {why}")),
     };
     let node = tokio::select! {
-        started = Node::start(config, metrics) => match started {
+        started = Node::start(config) => match started {
             Ok(node) => node,
             Err(fault) => return fail(&fault.to_string()),
         },

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::net::SocketAddr;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use tracing::{info, warn};
 
+use crate::config::listeners::HttpAddress;
 use crate::config::origin::{self, DirectoryState, Origin, Setting};
 use crate::config::properties::{self, DEFAULT_DATA_DIR};
 use crate::config::raw_options::RawOptions;
@@ -30,9 +30,10 @@ pub(super) struct StartArgs {
     /// Set an option; can be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = parse_override)]
     pub(super) overrides: Vec<(String, String)>,
-    /// Serve metrics for Prometheus at http://ADDRESS/metrics, for example 127.0.0.1:9404.
+    /// Serve metrics and health checks over HTTP, for example at localhost:9404. This sets the option
+    /// http.address.
     #[arg(long, value_name = "ADDRESS")]
-    pub(super) metrics: Option<SocketAddr>,
+    pub(super) metrics: Option<HttpAddress>,
 }
 
 pub(super) fn parse_override(text: &str) -> Result<(String, String), String> {
@@ -57,7 +58,7 @@ const JVM_VARIABLES: [(&str, &str); 6] = [
     ("KAFKA_JMX_HOSTNAME", METRICS_HINT),
 ];
 const LOG_LEVEL_HINT: &str = "BARNABAS_LOG sets the log levels, as BARNABAS_LOG=debug";
-const METRICS_HINT: &str = "there is no JMX; --metrics serves metrics to Prometheus";
+const METRICS_HINT: &str = "there is no JMX; KAFKA_HTTP_ADDRESS=:9404 serves metrics to Prometheus";
 
 /// Reads and checks all options. Logs warnings about options that are unknown or probably mistaken.
 pub(super) fn load_config(start: &StartArgs) -> Result<BrokerConfig, String> {
@@ -254,9 +255,12 @@ fn collect_settings(start: &StartArgs) -> Result<Vec<Setting>, String> {
             )
         })?);
     }
-    settings.extend(start.overrides.iter().map(|(name, value)| Setting {
-        name: name.clone(),
-        value: value.clone(),
+    let http = start.metrics.iter();
+    let http = http.map(|address| ("http.address".to_owned(), address.to_string()));
+    let arguments = start.overrides.iter().cloned().chain(http);
+    settings.extend(arguments.map(|(name, value)| Setting {
+        name,
+        value,
         java_value: None,
         origin: Origin::CommandLine,
     }));

@@ -8,7 +8,7 @@ use super::broker_keys::{BROKER_KEYS, BrokerConfig};
 use super::error::ConfigError;
 use super::group::GroupConfig;
 use super::key::{self, ConfigKey, convert_unit};
-use super::listeners::Endpoints;
+use super::listeners::{Endpoints, HttpAddress};
 use super::raw_options::RawOptions;
 use super::roles::{Roles, Voter};
 use super::topic::TopicConfig;
@@ -44,6 +44,7 @@ impl BrokerConfig {
         config.roles = parse_roles(&config.process_roles)?;
         config.voters = parse_voters(&config.controller_quorum_voters)?;
         config.endpoints = Endpoints::from_config(&config)?;
+        config.http = parse_http_address(&config.http_address)?;
         config.check_consistency()?;
         Ok(config)
     }
@@ -251,6 +252,11 @@ fn parse_roles(names: &[String]) -> Result<Roles, ConfigError> {
         ));
     }
     Ok(roles)
+}
+
+fn parse_http_address(text: &str) -> Result<Option<HttpAddress>, ConfigError> {
+    let parsed = (!text.is_empty()).then(|| text.parse()).transpose();
+    parsed.map_err(|why: &str| ConfigError::invalid_value("http.address", text, why))
 }
 
 fn parse_voters(items: &[String]) -> Result<Vec<Voter>, ConfigError> {

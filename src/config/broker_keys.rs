@@ -19,7 +19,7 @@ mod metadata;
 mod tiered_storage;
 
 use super::key::config_keys;
-use super::listeners::Endpoints;
+use super::listeners::{Endpoints, HttpAddress};
 use super::raw_options::RawOptions;
 use super::roles::{Roles, Voter};
 use super::topic::{CLEANUP_POLICIES, COMPRESSION_TYPES, TIMESTAMP_TYPES};
@@ -40,6 +40,8 @@ node_keys! {
         voters: Vec<Voter>,
         /// The parsed addresses of all listeners.
         endpoints: Endpoints,
+        /// The parsed address of the HTTP server, if the node has one.
+        http: Option<HttpAddress>,
         /// Which of `node.id`, `process.roles` and `log.dirs` the operator has left to a default.
         implied: Vec<&'static str>,
         /// The value of the variable `CLUSTER_ID` at the start.

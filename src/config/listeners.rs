@@ -1,7 +1,9 @@
 //! The addresses and security protocols of listeners, and the addresses that a node advertises.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::net::IpAddr;
+use std::str::FromStr;
 
 use super::error::ConfigError;
 use super::value::parse_list;
@@ -20,6 +22,42 @@ impl Endpoint {
     pub(crate) fn is_wildcard(&self) -> bool {
         let unspecified = |address: IpAddr| address.is_unspecified();
         self.host.is_empty() || self.host.parse().is_ok_and(unspecified)
+    }
+}
+
+/// The address of the HTTP server. An empty host stands for every interface.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct HttpAddress {
+    pub(crate) host: String,
+    pub(crate) port: u16,
+}
+
+impl FromStr for HttpAddress {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let form = "write it as host:port, such as localhost:9404, [::1]:9404 or :9404";
+        let (host, port) = text.rsplit_once(':').ok_or(form)?;
+        let bracketed = host.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-%._".contains(c);
+        let is_valid = |c: char| is_plain(c) || (c == ':' && bracketed.is_some());
+        let host = bracketed.unwrap_or(host);
+        if !host.chars().all(is_valid) || !port.bytes().all(|it| it.is_ascii_digit()) {
+            return Err(form);
+        }
+        Ok(Self {
+            host: host.to_owned(),
+            port: port.parse().or(Err("the port must be from 0 to 65535"))?,
+        })
+    }
+}
+
+impl fmt::Display for HttpAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.host.contains(':') {
+            true => write!(f, "[{}]:{}", self.host, self.port),
+            false => write!(f, "{}:{}", self.host, self.port),
+        }
     }
 }
 
@@ -145,4 +183,27 @@ pub(crate) fn print_endpoints(endpoints: &[Endpoint]) -> String {
         format!("{}://{host}:{}", endpoint.listener, endpoint.port)
     };
     endpoints.iter().map(format).collect::<Vec<_>>().join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_http_address_is_a_host_and_a_port() {
+        for (text, host) in [
+            ("localhost:9404", "localhost"),
+            ("10.0.0.1:9404", "10.0.0.1"),
+            ("[::1]:9404", "::1"),
+            (":9404", ""),
+        ] {
+            let address: HttpAddress = text.parse().unwrap();
+            assert_eq!((address.host.as_str(), address.port), (host, 9404));
+            assert_eq!(address.to_string(), text);
+        }
+        let wrong = "9404 a a: a:65536 a:-1 a:+1 ::1 ::1:9404 [::1] http://a:1 a:1/metrics a:1,b:2";
+        for text in wrong.split(' ') {
+            assert!(text.parse::<HttpAddress>().is_err(), "{text}");
+        }
+    }
 }

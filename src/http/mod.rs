@@ -1,5 +1,17 @@
-//! The HTTP endpoint of a node.
+//! The HTTP server of a node, for metrics and health checks. It runs from before the directories are
+//! opened until the logs are closed.
 //!
+//! - `server`: accepts connections, and limits their number.
+//! - `deadline`: limits the time that a client may take.
+//! - `routes`: the paths, and the headers of responses.
+//! - `view`: the parts of the node that handlers read.
 //! - `metrics`: metrics for Prometheus.
 
-pub(crate) mod metrics;
+mod deadline;
+mod metrics;
+mod routes;
+mod server;
+mod view;
+
+pub(crate) use self::server::HttpServer;
+pub(crate) use self::view::NodeView;

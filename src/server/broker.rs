@@ -36,7 +36,7 @@ const GROUP_LIST_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// A broker that serves clients.
 pub(super) struct Broker {
-    pub(super) replicas: Arc<ReplicaManager>,
+    replicas: Arc<ReplicaManager>,
     groups: Arc<GroupCoordinator>,
     epoch: i64,
     lifecycle: Lifecycle,
@@ -62,6 +62,7 @@ impl Broker {
         )
         .await?;
         let replicas = Arc::new(ReplicaManager::new(node.id, node.options.clone(), dirs));
+        node.view.replicas.set(replicas.clone());
         let groups = new_group_coordinator(node, &replicas);
         let brokers = settings::connector(
             &node.options,
@@ -130,11 +131,10 @@ impl Broker {
                 config.max_incremental_fetch_session_cache_slots,
             ),
         };
-        listeners.serve(
-            ApiDispatcher::Broker(Arc::new(services)),
-            node,
-            &listener_tasks,
-        )?;
+        let services = Arc::new(services);
+        let dispatcher = ApiDispatcher::Broker(services.clone());
+        listeners.serve(dispatcher, node, &listener_tasks)?;
+        node.view.broker.set(services);
         Ok(Self {
             replicas,
             groups,

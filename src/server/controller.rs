@@ -60,6 +60,7 @@ pub(super) async fn start(
         node,
         listener_tasks,
     )?;
+    node.view.controller.set(services.clone());
     let listener = settings::controller_listener(config);
     Ok(Arc::new(LocalDispatcher::new(services, listener)))
 }

@@ -6,6 +6,7 @@ use thiserror::Error;
 
 use super::{dirs, preflight};
 use crate::config::ConfigError;
+use crate::config::listeners::HttpAddress;
 use crate::quorum;
 use crate::security::tls::TlsError;
 
@@ -26,6 +27,11 @@ pub(crate) enum Fault {
     Bind {
         host: String,
         port: u16,
+        source: std::io::Error,
+    },
+    #[error("the HTTP server cannot listen on {address} (http.address or --metrics): {source}")]
+    Http {
+        address: HttpAddress,
         source: std::io::Error,
     },
     #[error("listener {listener} cannot use TLS: {source}")]

@@ -1,9 +1,7 @@
 //! A node: a controller, a broker or both in one process, started in order and stopped in reverse.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
-use tokio::net::TcpListener;
 use tracing::{error, info};
 
 use super::authentication::NodeSasl;
@@ -19,7 +17,7 @@ use crate::base::NodeId;
 use crate::client::ControllerRoute;
 use crate::config::BrokerConfig;
 use crate::config::options::Options;
-use crate::http::metrics::{self, Metrics};
+use crate::http::{HttpServer, NodeView};
 use crate::log::dirs::LogDirs;
 use crate::log::dirs::log_dir::LockedDir;
 use crate::log::layout::LOCK;
@@ -37,18 +35,18 @@ pub(crate) struct Node {
     parts: NodeParts,
     quorum: Quorum,
     broker: Option<Broker>,
-    /// The tasks of the listeners for controllers and for metrics.
+    /// The tasks of the listeners for controllers.
     listener_tasks: Tasks,
     /// The locks of the data directories that the broker does not hold.
     locks: (Option<LockedDir>, Option<LogDirs>),
+    http: Option<HttpServer>,
 }
 
 impl Node {
     /// Starts a node. A broker has joined its cluster and serves clients when this returns.
-    pub(crate) async fn start(
-        config: BrokerConfig,
-        metrics_address: Option<SocketAddr>,
-    ) -> Result<Self, Fault> {
+    pub(crate) async fn start(config: BrokerConfig) -> Result<Self, Fault> {
+        let view = Arc::new(NodeView::new(&config));
+        let http = start_http_server(&config, &view).await?;
         security_hints::warn_of_ineffective_options(&config);
         let authorizer = authorization::new_authorizer(&config)?;
         let id = NodeId(config.node_id);
@@ -63,7 +61,6 @@ impl Node {
         let users_on_disk = users_on_disk(&config, &plan, &sasl, &first_records)?;
         let broker_listeners = BoundListeners::bind(&config, ListenerKind::Broker).await?;
         let controller_listeners = BoundListeners::bind(&config, ListenerKind::Controller).await?;
-        let metrics_listener = bind_metrics(metrics_address).await?;
         // Opening removes the mark of a clean shutdown, so it follows all that a wrong option fails.
         let opened = dirs::open_directories(&plan)?;
         let workers = WorkerPool::start("connections").map_err(Fault::Threads)?;
@@ -72,11 +69,13 @@ impl Node {
         sasl.start(&tasks);
 
         let options = Arc::new(Options::new(config));
+        view.options.set(options.clone());
         let endpoints = controller_listeners.advertised.clone();
         let settings = settings::quorum_settings(&options, &tls, &sasl, &opened, &plan)
             .with_endpoints(&endpoints);
         let connector = settings.connector.clone();
         let quorum = Quorum::start(settings, Disk, &tasks, None).await?;
+        view.quorum.set(quorum.clone());
         let lock_id = Disk.lock_id(&plan.metadata_dir.join(LOCK));
         let random_id = random::random_uuid();
         let parts = NodeParts {
@@ -92,6 +91,7 @@ impl Node {
             quorum: quorum.clone(),
             authorizer,
             applied: Default::default(),
+            view,
             workers,
             tasks,
         };
@@ -131,11 +131,6 @@ impl Node {
             publisher.run(updates, &parts.tasks);
             (None, Some(opened.dirs))
         };
-        if let Some(listener) = metrics_listener {
-            let replicas = broker.as_ref().map(|broker| broker.replicas.clone());
-            let quorum = roles.controller.then(|| parts.quorum.clone());
-            Metrics::new(id, replicas, quorum).serve(listener, &listener_tasks);
-        }
         info!("[KafkaRaftServer nodeId={id}] Kafka Server started");
         // Test suites for brokers with ZooKeeper wait for this line.
         info!("[KafkaServer id={id}] started");
@@ -145,6 +140,7 @@ impl Node {
             broker,
             listener_tasks,
             locks: (opened.metadata_dir_lock, unused_dirs),
+            http,
         })
     }
 
@@ -183,7 +179,11 @@ impl Node {
         if let Some(broker) = self.broker {
             broker.close().await;
         }
-        drop(self.locks);
+        if let Some(http) = self.http {
+            http.stop().await;
+        }
+        // The view owns the replicas, and so the locks of their directories.
+        drop((self.parts.view, self.locks));
         info!("[{role}Server id={}] shut down completed", self.parts.id);
     }
 }
@@ -220,14 +220,15 @@ fn failure(quorum: &Quorum) -> Fault {
     fault.map_or(Fault::Stopped, Fault::RunningQuorum)
 }
 
-async fn bind_metrics(address: Option<SocketAddr>) -> Result<Option<TcpListener>, Fault> {
-    let Some(address) = address else {
+async fn start_http_server(
+    config: &BrokerConfig,
+    view: &Arc<NodeView>,
+) -> Result<Option<HttpServer>, Fault> {
+    let Some(address) = config.http.clone() else {
         return Ok(None);
     };
-    let bound = metrics::bind(address).await;
-    bound.map(Some).map_err(|source| Fault::Bind {
-        host: address.ip().to_string(),
-        port: address.port(),
-        source,
-    })
+    let started = HttpServer::start(&address, view.clone()).await;
+    started
+        .map(Some)
+        .map_err(|source| Fault::Http { address, source })
 }

@@ -10,6 +10,7 @@ use crate::api::context::NodeServices;
 use crate::base::{LockId, NodeId, Uuid};
 use crate::config::Membership;
 use crate::config::options::Options;
+use crate::http::NodeView;
 use crate::os::tasks::{Tasks, WorkerPool};
 use crate::quorum::{PublishedImage, QuorumView};
 use crate::security::authorizer::Authorizer;
@@ -33,6 +34,8 @@ pub(super) struct NodeParts {
     pub(super) authorizer: Option<Arc<Authorizer>>,
     /// The metadata that all parts of this node have applied.
     pub(super) applied: watch::Sender<PublishedImage>,
+    /// The parts that metrics and health checks read.
+    pub(super) view: Arc<NodeView>,
     pub(super) workers: Arc<WorkerPool>,
     /// The tasks that connections depend on. A part that fails stops them, and so the node.
     pub(super) tasks: Tasks,

@@ -159,7 +159,7 @@ impl SimNode {
 
     async fn serve(&self, config: BrokerConfig) -> Result<(), String> {
         let stop_signal = self.stop_signal.borrow().clone();
-        let started = Box::pin(Node::start(config, None)).await;
+        let started = Box::pin(Node::start(config)).await;
         let node = started.map_err(|fault| fault.to_string())?;
         let result = tokio::select! {
             biased;

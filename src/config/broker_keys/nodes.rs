@@ -32,6 +32,9 @@ macro_rules! node_keys {
             "PLAINTEXT", OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), ReadOnly;
     /// The listeners that serve controllers. They do not serve clients.
     "controller.listener.names" controller_listener_names: Option<String> = Null, Any, ReadOnly;
+    /// The address of the HTTP server for metrics and health checks, as `host:port`; without a host,
+    /// every interface. If it is empty, the node has no such server. `--metrics` sets this option.
+    "http.address" http_address: String = "", Any, ReadOnly, Own;
     /// The listeners that open before the authorizer is ready. Here these are always the
     /// controller listeners.
     "early.start.listeners" early_start_listeners: Option<String> = Null, Any, ReadOnly, Inert;

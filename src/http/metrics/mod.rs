@@ -1,45 +1,20 @@
 //! Metrics for Prometheus, under the names that dashboards for Kafka use: those that the usual
 //! rules of the JMX exporter derive from Kafka's MBeans.
 //!
-//! The metrics listener is optional. Values are read when a client requests them.
-
-use std::io;
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::time::Duration;
+//! Values are read when a client requests them.
 
 use parking_lot::Mutex;
 use prometheus::core::Collector;
 use prometheus::{Gauge, GaugeVec, IntCounter, IntGauge, Opts, Registry, TextEncoder};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
-use tracing::{debug, info, warn};
 
+use super::view::NodeView;
 use crate::base::NodeId;
-use crate::os::clock;
-use crate::os::tasks::Tasks;
 use crate::quorum::QuorumView;
 use crate::replica::cleaner_stats::CleanerStats;
-use crate::replica::manager::ReplicaManager;
 use crate::replica::replication::stats::ReplicationStats;
 
-/// The number of clients that are served at once; others wait.
-const MAX_CLIENTS: usize = 8;
-/// The largest request line with headers that is read.
-const REQUEST_HEAD_MAX_BYTES: usize = 8 << 10;
-/// How long a client may take to send its request and to read the response.
-const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The delay after a connection could not be accepted.
-const ACCEPT_RETRY_DELAY: Duration = Duration::from_secs(1);
-
 /// The metrics of this node.
-pub(crate) struct Metrics {
-    node: NodeId,
-    /// The replicas of a broker.
-    replicas: Option<Arc<ReplicaManager>>,
-    /// The quorum of a controller.
-    quorum: Option<QuorumView>,
+pub(super) struct Metrics {
     registry: Registry,
     /// The lock is held while the values of one response are updated and written.
     cleaner: Mutex<CleanerMetrics>,
@@ -210,160 +185,32 @@ fn register<M: Collector + Clone + 'static>(
 }
 
 impl Metrics {
-    pub(crate) fn new(
-        node: NodeId,
-        replicas: Option<Arc<ReplicaManager>>,
-        quorum: Option<QuorumView>,
-    ) -> Self {
+    pub(super) fn new() -> Self {
         let registry = Registry::new();
         let cleaner = CleanerMetrics::new(&registry).expect("metric names are valid and unique");
         Self {
-            node,
-            replicas,
-            quorum,
             registry,
             cleaner: Mutex::new(cleaner),
         }
     }
 
     /// The current values in the text format of Prometheus.
-    fn render(&self) -> String {
+    pub(super) fn render(&self, node: &NodeView) -> String {
         let gather = |metrics: prometheus::Result<Registry>| {
             metrics.expect("metric names are valid and unique").gather()
         };
         let mut families = Vec::new();
-        if let Some(replicas) = &self.replicas {
+        if let Some(replicas) = node.replicas.get() {
             let cleaner = self.cleaner.lock();
             cleaner.update(&replicas.cleaner_stats());
             families.extend(self.registry.gather());
             families.extend(gather(replication_metrics(&replicas.replication_stats())));
         }
-        if let Some(quorum) = &self.quorum {
-            families.extend(gather(controller_metrics(self.node, quorum)));
+        if let Some(quorum) = node.quorum.get().filter(|_| node.roles.controller) {
+            families.extend(gather(controller_metrics(node.id, quorum)));
         }
         TextEncoder::new()
             .encode_to_string(&families)
             .expect("a string takes any text")
-    }
-
-    /// Serves metrics to clients until the task group stops.
-    pub(crate) fn serve(self, listener: TcpListener, tasks: &Tasks) {
-        let (this, stop) = (Arc::new(self), tasks.clone());
-        tasks.spawn("metrics", async move {
-            tokio::select! {
-                biased;
-                () = stop.stopped() => {}
-                () = this.accept_clients(listener, &stop) => {}
-            }
-        });
-    }
-
-    async fn accept_clients(self: Arc<Self>, listener: TcpListener, tasks: &Tasks) {
-        let permits = Arc::new(Semaphore::new(MAX_CLIENTS));
-        loop {
-            let Ok(permit) = permits.clone().acquire_owned().await else {
-                return;
-            };
-            let (stream, peer) = match listener.accept().await {
-                Ok(accepted) => accepted,
-                Err(error) => {
-                    warn!(%error, "cannot accept a connection of a metrics client");
-                    clock::sleep(ACCEPT_RETRY_DELAY).await;
-                    continue;
-                }
-            };
-            let (this, stop) = (self.clone(), tasks.clone());
-            tasks.spawn("metrics-client", async move {
-                let _permit = permit;
-                let response = this.respond(stream, peer);
-                let served = tokio::select! {
-                    biased;
-                    () = stop.stopped() => return,
-                    served = tokio::time::timeout(CLIENT_TIMEOUT, response) => served,
-                };
-                match served {
-                    Ok(Ok(())) => {}
-                    Ok(Err(error)) => {
-                        debug!(%peer, %error, "lost the connection of a metrics client")
-                    }
-                    Err(_) => {
-                        warn!(%peer, "closing the connection of a metrics client that is too slow")
-                    }
-                }
-            });
-        }
-    }
-
-    async fn respond(&self, mut stream: TcpStream, peer: SocketAddr) -> io::Result<()> {
-        let head = read_request_head(&mut stream).await?;
-        let (status, body) = match requested_path(&head) {
-            Some("/metrics") => ("200 OK", self.render()),
-            Some(_) => ("404 Not Found", "metrics are at /metrics\n".to_owned()),
-            None => {
-                warn!(%peer, "a metrics client sent something else than a GET request");
-                ("400 Bad Request", "ask with GET /metrics\n".to_owned())
-            }
-        };
-        let length = body.len();
-        let answer = format!(
-            "HTTP/1.1 {status}\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\n\
-             Content-Length: {length}\r\nConnection: close\r\n\r\n{body}"
-        );
-        stream.write_all(answer.as_bytes()).await?;
-        stream.shutdown().await
-    }
-}
-
-/// Listens on the address for metrics clients.
-pub(crate) async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
-    let listener = TcpListener::bind(address).await?;
-    info!(
-        "serving metrics at http://{}/metrics",
-        listener.local_addr()?
-    );
-    Ok(listener)
-}
-
-/// Reads a request up to the empty line after its headers, or up to the size limit.
-async fn read_request_head(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
-    let mut head = Vec::with_capacity(1 << 10);
-    while head.len() < REQUEST_HEAD_MAX_BYTES && !head.windows(4).any(|at| at == b"\r\n\r\n") {
-        if stream.read_buf(&mut head).await? == 0 {
-            break;
-        }
-    }
-    Ok(head)
-}
-
-/// The path of a GET request without its query (RFC 9112, section 3); `None` for any other request.
-fn requested_path(head: &[u8]) -> Option<&str> {
-    let end = head.windows(2).position(|at| at == b"\r\n")?;
-    let line = str::from_utf8(&head[..end]).ok()?;
-    let mut words = line.split(' ');
-    let (method, target, version) = (words.next()?, words.next()?, words.next()?);
-    let is_known = method == "GET" && version.starts_with("HTTP/1.") && words.next().is_none();
-    is_known.then(|| target.split('?').next().unwrap_or(target))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_get_request_has_a_path() {
-        let cases = [
-            ("GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n", Some("/metrics")),
-            ("GET /metrics?name=a HTTP/1.0\r\n\r\n", Some("/metrics")),
-            ("GET / HTTP/1.1\r\n\r\n", Some("/")),
-            ("POST /metrics HTTP/1.1\r\n\r\n", None),
-            ("GET /metrics\r\n\r\n", None),
-            ("GET /metrics HTTP/1.1", None),
-            ("GET  /metrics HTTP/1.1\r\n", None),
-            ("", None),
-        ];
-        for (head, expected) in cases {
-            assert_eq!(requested_path(head.as_bytes()), expected, "{head:?}");
-        }
-        assert_eq!(requested_path(b"\xff\xff /metrics HTTP/1.1\r\n"), None);
     }
 }

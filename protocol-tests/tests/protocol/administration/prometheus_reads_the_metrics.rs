@@ -88,15 +88,15 @@ fn invalid_metrics_requests_are_rejected_and_do_not_block_others() {
         String::from_utf8_lossy(&response).into_owned()
     };
     assert!(request(b"GET / HTTP/1.1\r\n\r\n").starts_with("HTTP/1.1 404 "));
-    assert!(request(b"DELETE /metrics HTTP/1.1\r\n\r\n").starts_with("HTTP/1.1 400 "));
+    assert!(request(b"DELETE /metrics HTTP/1.1\r\n\r\n").starts_with("HTTP/1.1 405 "));
     assert!(request(b"\x00\x00\x00\x10\x00\x12\r\n\r\n").starts_with("HTTP/1.1 400 "));
     request(&vec![b'x'; 1 << 20]);
     request(b"");
     // Idle connections must not block the server for other clients.
-    let _silent: Vec<_> = (0..7)
+    let _silent: Vec<_> = (0..100)
         .map(|_| TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap())
         .collect();
     assert!(request(b"GET /metrics HTTP/1.1\r\n\r\n").starts_with("HTTP/1.1 200 "));
     assert!(broker.is_alive());
-    broker.wait_for_log("something else than a GET");
+    broker.wait_for_log("no valid HTTP/1 request");
 }

@@ -1,0 +1,175 @@
+//! Accepts HTTP connections and serves them with hyper.
+//!
+//! At the limit of connections, a new one replaces the one whose last request is the oldest. Idle and
+//! slow clients therefore cannot keep a health probe waiting, and idle connections need no timer.
+
+use std::collections::VecDeque;
+use std::error::Error;
+use std::io;
+use std::net::SocketAddr;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use futures_util::FutureExt;
+use hyper::server::conn::http1;
+use hyper::service::{Service, service_fn};
+use hyper_util::rt::TokioIo;
+use hyper_util::service::TowerToHyperService;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, Semaphore};
+use tracing::{debug, error, info, warn};
+
+use super::deadline::DeadlineStream;
+use super::routes;
+use super::view::NodeView;
+use crate::config::listeners::HttpAddress;
+use crate::os::clock;
+use crate::os::log_limit::LogLimit;
+use crate::os::net::{self, SocketOptions, TcpListener, TcpStream};
+use crate::os::tasks::Tasks;
+
+/// The number of connections that are open at once.
+const CONNECTIONS_MAX: usize = 64;
+/// The largest request line with headers.
+const REQUEST_HEAD_MAX_BYTES: usize = 8 << 10;
+/// The delay after a connection could not be accepted.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_secs(1);
+const SOCKET_OPTIONS: SocketOptions = SocketOptions {
+    backlog: 1024,
+    send_buffer: None,
+    receive_buffer: None,
+};
+
+/// A running HTTP server. Dropping it stops the server without waiting.
+pub(crate) struct HttpServer {
+    tasks: Tasks,
+}
+
+impl HttpServer {
+    /// Listens on the address, and serves what `node` has at the time of each request.
+    pub(crate) async fn start(address: &HttpAddress, node: Arc<NodeView>) -> io::Result<Self> {
+        let address = net::resolve(&address.host, address.port).await?;
+        let socket = net::bind(address, SOCKET_OPTIONS)?;
+        let address = socket.local_addr()?;
+        let listener = socket.listen()?;
+        info!("serving metrics at http://{address}/metrics");
+        let connections = Arc::new(Connections {
+            router: routes::router(node),
+            by_last_request: Mutex::default(),
+            log_limit: LogLimit::default(),
+        });
+        let tasks = Tasks::new();
+        tasks.spawn_until_stopped("http", connections.accept(listener, tasks.clone()));
+        Ok(Self { tasks })
+    }
+
+    /// Closes the port and all connections, which releases the view of the node.
+    pub(crate) async fn stop(self) {
+        self.tasks.stop_and_wait().await;
+    }
+}
+
+impl Drop for HttpServer {
+    fn drop(&mut self) {
+        self.tasks.stop();
+    }
+}
+
+/// What all connections share.
+struct Connections {
+    router: Router,
+    /// The signal that closes each open connection; the longest unused connection is first.
+    by_last_request: Mutex<VecDeque<Arc<Notify>>>,
+    log_limit: LogLimit,
+}
+
+impl Connections {
+    async fn accept(self: Arc<Self>, listener: TcpListener, tasks: Tasks) {
+        let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        loop {
+            let (stream, peer) = match listener.accept().await {
+                Ok(accepted) => accepted,
+                Err(error) => {
+                    warn!(%error, "cannot accept an HTTP connection");
+                    clock::sleep(ACCEPT_RETRY_DELAY).await;
+                    continue;
+                }
+            };
+            let close = self.register();
+            let Ok(place) = places.clone().acquire_owned().await else {
+                return;
+            };
+            let this = self.clone();
+            tasks.spawn_until_stopped("http-connection", async move {
+                let served = AssertUnwindSafe(this.serve(stream, peer, &close)).catch_unwind();
+                tokio::select! {
+                    biased;
+                    served = served => if served.is_err() {
+                        error!(%peer, "an HTTP request panicked, which is a bug in the broker");
+                    },
+                    () = close.notified() => {
+                        debug!(%peer, "closing the longest unused HTTP connection for a new one");
+                    }
+                }
+                let mut open = this.by_last_request.lock();
+                open.retain(|it| !Arc::ptr_eq(it, &close));
+                drop(place);
+            });
+        }
+    }
+
+    /// Adds a connection, and closes another one if the limit is reached.
+    fn register(&self) -> Arc<Notify> {
+        let close = Arc::new(Notify::new());
+        let mut open = self.by_last_request.lock();
+        if open.len() == CONNECTIONS_MAX
+            && let Some(unused) = open.pop_front()
+        {
+            unused.notify_one();
+        }
+        open.push_back(close.clone());
+        close
+    }
+
+    fn record_request(&self, close: &Arc<Notify>) {
+        let mut open = self.by_last_request.lock();
+        let position = open.iter().position(|it| Arc::ptr_eq(it, close));
+        if let Some(used) = position.and_then(|position| open.remove(position)) {
+            open.push_back(used);
+        }
+    }
+
+    async fn serve(&self, stream: TcpStream, peer: SocketAddr, close: &Arc<Notify>) {
+        let router = TowerToHyperService::new(self.router.clone());
+        let service = service_fn(|request| {
+            self.record_request(close);
+            router.call(request)
+        });
+        let connection = http1::Builder::new()
+            // `nc` closes its half of the connection after the request.
+            .half_close(true)
+            .header_read_timeout(None)
+            .max_buf_size(REQUEST_HEAD_MAX_BYTES)
+            .max_header_size(REQUEST_HEAD_MAX_BYTES)
+            .serve_connection(TokioIo::new(DeadlineStream::new(stream)), service);
+        if let Err(error) = connection.await {
+            self.log_failure(peer, &error);
+        }
+    }
+
+    fn log_failure(&self, peer: SocketAddr, error: &hyper::Error) {
+        let source = error.source().and_then(|it| it.downcast_ref::<io::Error>());
+        let cause = if error.is_parse() {
+            format!("the client sent no valid HTTP/1 request: {error}")
+        } else if source.is_some_and(|it| it.kind() == io::ErrorKind::TimedOut) {
+            "the client is too slow".to_owned()
+        } else {
+            return debug!(%peer, %error, "lost an HTTP connection");
+        };
+        if let Some(line) = self.log_limit.admit() {
+            warn!(%peer, cause, omitted = line.omitted, "HTTP connection closed");
+        }
+    }
+}
