@@ -13,10 +13,12 @@ use tokio::sync::watch;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::changes::Changes;
 use crate::metadata::record::Record;
+use crate::os::clock;
 use crate::protocol::records::batch::Batch;
 use crate::protocol::records::record::{BadRecord, Records};
 
 use super::fault::Fault;
+use super::stats::QuorumCounters;
 use super::storage::control::INFLATE_MAX;
 use super::storage::snapshot::{SnapshotContent, SnapshotId};
 
@@ -97,6 +99,9 @@ impl ImageUpdates {
 pub(super) struct ImagePublisher {
     published: watch::Sender<PublishedImage>,
     pending: Arc<Mutex<PendingChanges>>,
+    pub(super) counts: QuorumCounters,
+    /// Batches before this time are replayed history, which is not counted again.
+    created_ms: i64,
 }
 
 impl ImagePublisher {
@@ -104,6 +109,8 @@ impl ImagePublisher {
         Arc::new(Self {
             published: watch::Sender::new(PublishedImage::default()),
             pending: Arc::default(),
+            counts: Mutex::default(),
+            created_ms: clock::wall_ms(),
         })
     }
 
@@ -198,6 +205,7 @@ impl MetadataLoader {
         if batch.header.next_offset() <= end {
             return Ok(());
         }
+        self.position.last_timestamp = batch.header.max_timestamp;
         if !batch.header.is_control() {
             let records = Records::decompress(&batch, INFLATE_MAX).map_err(unreadable)?;
             for record in records.iter() {
@@ -210,7 +218,6 @@ impl MetadataLoader {
             end_offset: batch.header.next_offset(),
             epoch: batch.header.partition_leader_epoch,
         };
-        self.position.last_timestamp = batch.header.max_timestamp;
         #[cfg(test)]
         super::inspection::report(Some(&batch), &self.image, self.position.id.end_offset);
         Ok(())
@@ -224,6 +231,9 @@ impl MetadataLoader {
     ) -> Result<(), Fault> {
         let unreadable = |source| Fault::Record { offset, source };
         let record = Record::decode(value).map_err(|bad| unreadable(bad.into()))?;
+        if self.position.last_timestamp >= self.publisher.created_ms {
+            self.publisher.counts.lock().count_change(&record);
+        }
         let replayed = self.image.replay_and_track(&record, changes);
         replayed.map_err(|contradiction| unreadable(contradiction.into()))
     }

@@ -6,6 +6,7 @@
 //! - `settings`: the configuration
 //! - `fault`: the errors that stop the quorum
 //! - `storage/`: the log, its snapshots and the small files beside them
+//! - `stats`: counts records and requests
 //! - `metadata_loader`: applies committed batches to the image
 //! - `progress`: how far other nodes have copied the log
 //! - `shared`: the open log and the published values, which the running parts share
@@ -37,6 +38,7 @@ mod repair;
 mod rpc;
 mod settings;
 mod shared;
+mod stats;
 mod storage;
 mod view;
 
@@ -68,6 +70,7 @@ pub(crate) use repair::copy::MetadataCopy;
 pub(crate) use repair::rebuild::{Rebuild, spans_rebuild};
 pub(crate) use rpc::peers::VoterTransport;
 pub(crate) use settings::{Retention, Settings, Timeouts};
+pub(crate) use stats::QuorumCounts;
 pub(crate) use storage::snapshot::{
     SnapshotId, read_bootstrap_records, write_bootstrap_records, write_initial_voters,
 };

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 use tracing::error;
 
@@ -19,6 +19,7 @@ use super::fault::Fault;
 use super::metadata_loader::ImagePublisher;
 use super::progress::Observers;
 use super::settings::Settings;
+use super::stats::QuorumCounts;
 use super::storage::flusher::Flusher;
 use super::storage::log::MetadataLog;
 use super::storage::retention;
@@ -80,6 +81,10 @@ pub(super) struct ElectedLeader {
 }
 
 impl Shared {
+    pub(super) fn counts(&self) -> MutexGuard<'_, QuorumCounts> {
+        self.images.counts.lock()
+    }
+
     /// Logs and publishes the first fault of the quorum. The log must not be used after a fault.
     pub(super) fn report_fault(&self, fault: Fault) {
         self.fault.send_if_modified(|slot| {

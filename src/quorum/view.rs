@@ -1,6 +1,7 @@
 //! What the other parts of a node can read from its quorum, and ask of it.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -15,6 +16,7 @@ use super::raft::voter::RunningVoter;
 use super::raft::voter_requests::QueuedRequest;
 use super::rpc::rejection::RejectedRequest;
 use super::shared::{LeaderAndEpoch, Shared};
+use super::stats::QuorumCounts;
 use super::storage::control;
 use crate::base::{DirectoryId, LeaderEpoch, NodeId};
 use crate::client::{ControllerLocation, HostAndPort};
@@ -39,6 +41,15 @@ pub(crate) struct QuorumDescription {
     pub(crate) observers: Vec<ReplicaProgress>,
     /// The addresses at which the voters reach each other.
     pub(crate) addresses: Vec<(NodeId, HostAndPort)>,
+}
+
+/// The role of this node in the quorum and the end of its log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct QuorumPosition {
+    /// The name of the role in Kafka's metrics.
+    pub(crate) state: &'static str,
+    pub(crate) vote: Option<NodeId>,
+    pub(crate) log_end_offset: i64,
 }
 
 impl QuorumView {
@@ -122,6 +133,35 @@ impl QuorumView {
     /// Watches for the first fault of the quorum. The node must stop when one occurs.
     pub(crate) fn first_fault(&self) -> watch::Receiver<Option<Arc<Fault>>> {
         self.shared.fault.subscribe()
+    }
+
+    /// The directory that contains the metadata log's own.
+    pub(crate) fn data_directory(&self) -> &Path {
+        &self.shared.settings.dir
+    }
+
+    pub(crate) fn counts(&self) -> QuorumCounts {
+        *self.shared.counts()
+    }
+
+    /// The role of this node and the end of its log. This may wait for the disk.
+    pub(crate) fn position(&self) -> QuorumPosition {
+        let (leader, own) = (
+            self.shared.leadership.borrow().leader,
+            self.shared.settings.node_id,
+        );
+        let vote = self.voter.as_ref().and_then(RunningVoter::vote);
+        QuorumPosition {
+            state: match leader {
+                _ if self.voter.is_none() => "observer",
+                Some(leader) if leader == own => "leader",
+                Some(_) => "follower",
+                None if vote == Some(own) => "candidate",
+                None => "unattached",
+            },
+            vote,
+            log_end_offset: self.shared.log.lock().end_offset(),
+        }
     }
 
     /// The state of the quorum for a DescribeQuorum response; `None` unless this node leads. This may

@@ -9,7 +9,7 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, Replic
 use kafka_protocol::messages::fetch_response::{NodeEndpoint, PartitionData};
 use kafka_protocol::messages::fetch_snapshot_request::{self, PartitionSnapshot, TopicSnapshot};
 use kafka_protocol::messages::{BrokerId, FetchRequest, FetchSnapshotRequest, TopicName};
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::protocol::{Encodable, StrBytes};
 use tracing::{info, warn};
 
 use super::observer_log::ObserverLog;
@@ -146,7 +146,11 @@ impl Observer {
         let mut wait = Duration::ZERO;
         loop {
             let request = self.fetch_request(version, wait);
+            let request_bytes = request.compute_size(version).unwrap_or(0);
+            self.shared.counts().count_request(request_bytes);
             let response = connection.call(&request).await?;
+            let response_bytes = response.compute_size(version).unwrap_or(0);
+            self.shared.counts().count_response(response_bytes);
             check_code(response.error_code)?;
             let partition = response
                 .responses
@@ -202,7 +206,9 @@ impl Observer {
         // Kafka cuts the last batch of a response at the size limit.
         let (batches, _) = check_batches(records, offset, last_epoch..=self.epoch)
             .map_err(FetchInterruption::Invalid)?;
-        Ok(self.log.append(&batches, partition.high_watermark)?)
+        self.log.append(&batches, partition.high_watermark)?;
+        self.shared.counts().fetched_records += self.log.end().0.abs_diff(offset);
+        Ok(())
     }
 
     async fn fetch_snapshot(

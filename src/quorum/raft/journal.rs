@@ -32,6 +32,7 @@ use crate::protocol::error::ErrorCode;
 use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::control::ControlRecord;
 use crate::quorum::rpc::peers::Peers;
+use crate::quorum::shared::Shared;
 use crate::quorum::storage::control;
 
 /// The batch size from which on no further append is added to a batch
@@ -172,7 +173,12 @@ impl AppendQueue {
 }
 
 /// Proposes queued appends, one batch after the other, until the tasks are stopped.
-pub(crate) async fn run_proposals(raft: Raft<RaftTypes>, queue: Arc<ProposalQueue>, tasks: Tasks) {
+pub(crate) async fn run_proposals(
+    raft: Raft<RaftTypes>,
+    queue: Arc<ProposalQueue>,
+    shared: Arc<Shared>,
+    tasks: Tasks,
+) {
     loop {
         tokio::select! {
             biased;
@@ -180,6 +186,7 @@ pub(crate) async fn run_proposals(raft: Raft<RaftTypes>, queue: Arc<ProposalQueu
             () = queue.queued.notified() => {}
         }
         while let Some(sent) = queue.propose(&raft) {
+            let proposed = clock::now();
             // openraft never responds for an entry of a former leader that a snapshot replaces.
             let response = tokio::select! {
                 biased;
@@ -187,6 +194,7 @@ pub(crate) async fn run_proposals(raft: Raft<RaftTypes>, queue: Arc<ProposalQueu
                 response = sent.response => response,
             };
             if matches!(response, Ok(Ok(_))) && !sent.stale.is_set() {
+                shared.counts().count_commit(clock::now() - proposed);
                 for done in sent.callers {
                     // Sending fails when the caller no longer waits.
                     let _ = done.send(());

@@ -66,8 +66,14 @@ impl LogStore {
     fn append_entries(&self, entries: impl Iterator<Item = Entry>) -> Result<(), Fault> {
         let mut log = self.shared.log.lock();
         for entry in entries {
-            let bytes = self.complete_batch(&log, entry);
+            let is_received = matches!(entry.content, EntryContent::Stored(..));
+            let (start, bytes) = (log.end_offset(), self.complete_batch(&log, entry));
             log.append(&bytes)?;
+            let (records, mut counts) = (log.end_offset().abs_diff(start), self.shared.counts());
+            match is_received {
+                true => counts.fetched_records += records,
+                false => counts.appended_records += records,
+            }
         }
         Ok(())
     }

@@ -40,6 +40,12 @@ pub(crate) struct RunningVoter {
 }
 
 impl RunningVoter {
+    /// The candidate that this voter has voted for, or the leader that it has accepted, in its epoch.
+    pub(crate) fn vote(&self) -> Option<NodeId> {
+        let vote = self.raft.metrics().borrow().vote;
+        vote.leader_id.voted_for.map(NodeId)
+    }
+
     /// The Raft index up to which each voter has the log. Only the leader has these indexes.
     pub(crate) fn matched_indexes(&self) -> BTreeMap<i32, u64> {
         let replication = self.raft.metrics().borrow().replication.clone();
@@ -85,7 +91,12 @@ pub(crate) async fn run_voter(
     } = &running;
     tasks.spawn(
         "metadata-journal",
-        journal::run_proposals(raft.clone(), proposals.clone(), tasks.clone()),
+        journal::run_proposals(
+            raft.clone(),
+            proposals.clone(),
+            shared.clone(),
+            tasks.clone(),
+        ),
     );
     let requests = VoterRequests {
         raft,

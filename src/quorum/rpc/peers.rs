@@ -173,8 +173,10 @@ impl Peers {
     ) -> Result<T, RequestError> {
         let factor = u32::try_from(1 + work_bytes / BYTES_PER_TIMEOUT).unwrap_or(1);
         let timeout = self.shared.settings.timeouts.request * factor;
+        self.shared.counts().count_request(message.len());
         let response = self.transport.send_request(voter, message, timeout).await;
         let response = response.and_then(|bytes| {
+            self.shared.counts().count_response(bytes.len());
             let response = decode_response(&bytes)?;
             check(&response).map(|()| response)
         });
