@@ -16,8 +16,8 @@ use super::flush_state;
 use super::layout::{self, SegmentFile};
 use super::leader_epochs::LeaderEpochs;
 use super::producers::{
-    ActiveProducer, AppendDecision, AppendOrigin, EndTxnMarker, Producers, TransactionVerification,
-    TransactionalWrite, VerificationGuard,
+    ActiveProducer, AppendDecision, AppendOrigin, EndTxnMarker, OpenTransaction, Producers,
+    TransactionVerification, TransactionalWrite, VerificationGuard,
 };
 use super::read::{LogReader, SharedState};
 use super::rejection::{Rejection, RejectionReason};
@@ -168,6 +168,10 @@ impl Log {
     /// The producers that have records in this log, for DescribeProducers.
     pub(crate) fn active_producers(&self) -> Vec<ActiveProducer> {
         self.producers.active_producers()
+    }
+
+    pub(crate) fn oldest_open_txn(&self) -> Option<OpenTransaction> {
+        self.producers.oldest_open_txn()
     }
 
     pub(crate) fn has_producers(&self) -> bool {

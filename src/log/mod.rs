@@ -6,6 +6,7 @@
 //! - [`log`]: appends to the log
 //! - [`copied_batches`]: appends the batches of another log
 //! - [`read`]: reads it without locking it
+//! - [`record_time`]: finds the timestamp at an offset
 //! - [`validator`]: checks a batch before a leader appends it
 //! - [`rejection`]: why a batch is not appended
 //! - [`prepare`]: stores directory, topic id and leader epoch before a batch
@@ -57,6 +58,7 @@ mod prepare;
 pub(crate) mod producers;
 pub(crate) mod read;
 mod rebuild_producers;
+mod record_time;
 pub(crate) mod recovery;
 pub(crate) mod rejection;
 mod resume_points;

@@ -336,6 +336,10 @@ impl LogReader {
         segments.iter().zip(ends).map(info).collect()
     }
 
+    pub(crate) fn segment_count(&self) -> usize {
+        self.shared.segments.read().len()
+    }
+
     /// All segments, oldest first.
     pub(super) fn segment_files(&self) -> Arc<[Arc<Segment>]> {
         self.shared.segments()
@@ -365,7 +369,7 @@ impl LogReader {
 
     /// Runs `look` on the current segments. If a file is missing because other segments replaced
     /// these, as compaction does, `look` runs again.
-    fn with_current_segments<T>(
+    pub(super) fn with_current_segments<T>(
         &self,
         mut look: impl FnMut(&[Arc<Segment>]) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
@@ -608,7 +612,7 @@ fn offset_of_max_timestamp_in(
 
 /// Searches the batches from offset `start_offset` on for the first record that `is_match` accepts.
 /// Batches are skipped unless `may_match` accepts their largest timestamp.
-fn find_record_by_time(
+pub(super) fn find_record_by_time(
     segment: &Segment,
     start_offset: i64,
     is_match: impl Fn(i64, i64) -> bool,

@@ -39,6 +39,8 @@ pub(crate) struct BackgroundWork {
     pub(super) cleaning: ChangedPartitions,
     /// Partitions with the state of producers, which expires.
     pub(super) producers: ChangedPartitions,
+    /// Led partitions with an open transaction, which may hang.
+    pub(super) open_transactions: ChangedPartitions,
     /// Partitions with a proposal for their ISR that is not on its way to the controller.
     pub(super) isr_proposals: ChangedPartitions,
     /// Signals that this node leads a partition with followers, whose lag has to be checked.

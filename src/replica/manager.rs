@@ -13,6 +13,7 @@ use super::fault::PartitionFault;
 use super::partition::Partition;
 use super::partition::config::duration_from_ms;
 use super::partition::replica_move::MoveQueue;
+use super::traffic::{DepartedTraffic, TrafficCounts};
 use crate::base::{FastMap, LeaderEpoch, NodeId, TopicId, TopicPartition};
 use crate::config::options::Options;
 use crate::log::dirs::LogDirs;
@@ -52,6 +53,8 @@ pub(crate) struct ReplicaManager {
     pub(super) cleaner_stats: Mutex<cleaner_stats::CleanerStatsRecorder>,
     pub(super) moves: MoveQueue,
     pub(super) isr_changes: IsrChangeCounts,
+    /// This lock is taken before that of `partitions`, and held while a partition is removed there.
+    pub(super) departed_traffic: Mutex<DepartedTraffic>,
 }
 
 impl ReplicaManager {
@@ -73,6 +76,7 @@ impl ReplicaManager {
             cleaner_stats: Mutex::default(),
             moves: MoveQueue::default(),
             isr_changes: IsrChangeCounts::default(),
+            departed_traffic: Mutex::default(),
         }
     }
 
@@ -114,6 +118,15 @@ impl ReplicaManager {
     /// All partitions that have a replica on this node.
     pub(crate) fn partitions(&self) -> Vec<Arc<Partition>> {
         self.partitions.read().values().cloned().collect()
+    }
+
+    /// The traffic of each partition on this node, and of those that have left it.
+    pub(crate) fn traffic(&self) -> (Vec<(Arc<Partition>, TrafficCounts)>, DepartedTraffic) {
+        let (departed, partitions) = (self.departed_traffic.lock(), self.partitions.read());
+        let counts = partitions
+            .values()
+            .map(|it| (it.clone(), it.traffic.counts()));
+        (counts.collect(), departed.clone())
     }
 
     pub(crate) fn dirs(&self) -> &LogDirs {

@@ -277,11 +277,13 @@ impl ReplicaManager {
             .write()
             .retain(|(topic, _)| *topic != id);
         self.delete_damaged_logs(|partition| &*partition.topic == name);
+        let mut departed = self.departed_traffic.lock();
         let mut partitions = self.partitions.write();
         let deleted: Vec<_> = partitions
             .extract_if(|(topic, _), _| *topic == id)
             .collect();
-        drop(partitions);
+        departed.add_deleted(id, deleted.iter().map(|(_, it)| it.traffic.counts()));
+        drop((partitions, departed));
         for (_, partition) in deleted {
             self.remove_partition(&partition, Removal::TopicDeleted);
         }
@@ -293,7 +295,12 @@ impl ReplicaManager {
         let key = (topic.id, index);
         self.failed_creations.lock().remove(&key);
         let was_offline = self.offline_partitions.write().remove(&key);
+        let mut departed = self.departed_traffic.lock();
         let removed = self.partitions.write().remove(&key);
+        if let Some(partition) = &removed {
+            departed.add_reassigned(topic.id, &topic.name, &partition.traffic.counts());
+        }
+        drop(departed);
         if removed.is_none() && !was_offline {
             return false;
         }

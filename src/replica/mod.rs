@@ -11,6 +11,7 @@
 //! - `background_work`: the queue in which partitions leave work for `background`.
 //! - `changed_partitions`: the partitions that the next round of periodic work visits.
 //! - `cleaner_stats`: the statistics of compaction.
+//! - `traffic`: counts the writes and reads of partitions.
 //! - `throttler`: limits the bytes per second of compaction and of moves.
 //! - `fault`: why an operation failed.
 
@@ -25,6 +26,7 @@ mod metadata_updates;
 pub(crate) mod partition;
 pub(crate) mod replication;
 mod throttler;
+pub(crate) mod traffic;
 
 #[cfg(test)]
 mod reassignment_test;

@@ -175,6 +175,15 @@ pub(crate) struct ActiveProducer {
     pub(crate) txn_start_offset: Option<i64>,
 }
 
+/// A transaction that has no marker in the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct OpenTransaction {
+    pub(crate) producer_id: i64,
+    pub(crate) start_offset: i64,
+    /// The timestamp of its last batch.
+    pub(crate) last_timestamp: i64,
+}
+
 /// What compaction must keep of a producer, so that its state can be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LastRecord {
@@ -264,6 +273,15 @@ impl Producers {
     /// The first offset of the oldest open transaction.
     pub(crate) fn first_open_txn_offset(&self) -> Option<i64> {
         self.open_txns.first_key_value().map(|(first, _)| *first)
+    }
+
+    pub(crate) fn oldest_open_txn(&self) -> Option<OpenTransaction> {
+        let (start_offset, producer_id) = self.open_txns.first_key_value()?;
+        Some(OpenTransaction {
+            producer_id: *producer_id,
+            start_offset: *start_offset,
+            last_timestamp: self.by_id.get(producer_id)?.last_timestamp,
+        })
     }
 
     /// Whether the producer has an open transaction with this epoch in this partition.

@@ -32,6 +32,7 @@ impl ReplicaManager {
         tasks.spawn("replica-background", work);
         self.start_retention(tasks);
         self.start_producer_expiry(tasks);
+        self.start_late_transaction_check(tasks);
         self.start_log_cleaner(tasks);
         self.start_move_workers(tasks);
     }

@@ -5,7 +5,9 @@
 //! - `retention`: deletes old segments.
 //! - `log_cleaner`: compacts logs.
 //! - `producer_expiry`: removes the state of inactive producers.
+//! - `late_transactions`: warns of transactions that hang.
 
+mod late_transactions;
 mod log_cleaner;
 mod maintenance;
 mod producer_expiry;

@@ -19,7 +19,7 @@ mod compaction_lock;
 pub(super) mod config;
 pub(crate) mod durability;
 pub(crate) mod follower_progress;
-pub(super) mod isr;
+pub(crate) mod isr;
 pub(super) mod leadership;
 #[expect(
     clippy::module_inception,

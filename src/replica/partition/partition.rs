@@ -35,6 +35,7 @@ use crate::metadata::image::brokers::Brokers;
 use crate::os::{clock, disk, tasks};
 use crate::replica::background_work::BackgroundWork;
 use crate::replica::fault::PartitionFault;
+use crate::replica::traffic::TrafficCounters;
 
 /// Maximum size of an append on the current thread: it costs as much as a move to the blocking
 /// pool.
@@ -136,11 +137,14 @@ pub(crate) struct Partition {
     pub(in crate::replica) is_cleanup_queued: AtomicBool,
     /// Whether the expiry of producer state is scheduled.
     pub(in crate::replica) is_producer_expiry_scheduled: AtomicBool,
+    /// Whether the partition is queued for the next check of open transactions.
+    pub(in crate::replica) is_transaction_watched: AtomicBool,
     /// Whether the partition is excluded from compaction because its log could not be read.
     pub(in crate::replica) is_uncleanable: AtomicBool,
     pub(in crate::replica) durability: Durability,
     pub(in crate::replica) compaction: CompactionLock,
     pub(in crate::replica) withdrawal: Mutex<Withdrawal>,
+    pub(crate) traffic: TrafficCounters,
 }
 
 impl Partition {
@@ -176,10 +180,12 @@ impl Partition {
             background,
             is_cleanup_queued: AtomicBool::new(false),
             is_producer_expiry_scheduled: AtomicBool::new(false),
+            is_transaction_watched: AtomicBool::new(false),
             is_uncleanable: AtomicBool::new(false),
             durability: Durability::default(),
             compaction: CompactionLock::default(),
             withdrawal: Mutex::default(),
+            traffic: TrafficCounters::default(),
         }
     }
 
@@ -383,6 +389,7 @@ impl Partition {
             // will.
             self.flush_in_background();
         }
+        self.watch_open_transaction();
         self.wake_all();
         started
     }
@@ -599,6 +606,7 @@ impl Partition {
         drop(log);
         if has_producer {
             self.schedule_producer_expiry();
+            self.watch_open_transaction();
         }
         match appended {
             Ok(appended) => {
@@ -725,6 +733,18 @@ impl Partition {
         let (reader, slice) = (self.reader.clone(), slice.clone());
         self.run_blocking_read(move || reader.aborted_transactions(offset, &slice))
             .await
+    }
+
+    /// The timestamp of the first committed record from `offset` on; `None` if there is none.
+    pub(crate) async fn next_timestamp(&self, offset: i64) -> Result<Option<i64>, PartitionFault> {
+        // Callers look up many offsets, and a lookup in the page cache never waits.
+        tokio::task::coop::consume_budget().await;
+        let (reader, end) = (self.reader.clone(), self.high_watermark());
+        let lookup = move || reader.first_timestamp_in(offset..end);
+        match disk::with_nonblocking_reads(&lookup) {
+            Ok(found) => Ok(found),
+            Err(_) => self.run_blocking_read(lookup).await,
+        }
     }
 
     /// Reads whole batches, up to `max_bytes` unless the first one is larger. Blocks on disk I/O.

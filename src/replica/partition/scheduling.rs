@@ -50,6 +50,15 @@ impl Partition {
         }
     }
 
+    /// Has an open transaction checked until it ends, which is cheap if that is arranged already.
+    pub(in crate::replica) fn watch_open_transaction(&self) {
+        if self.reader().first_open_txn_offset().is_some()
+            && !self.is_transaction_watched.swap(true, Ordering::SeqCst)
+        {
+            self.background.open_transactions.insert(self.key());
+        }
+    }
+
     /// Deletes files after `file.delete.delay.ms`, so that current readers can finish.
     pub(in crate::replica) fn delete_files_later(&self, files: DeletedFiles) {
         let delay = duration_from_ms(self.reader().config().file_delete_delay_ms);

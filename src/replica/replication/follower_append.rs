@@ -15,6 +15,7 @@ use crate::protocol::follower_fetch::{FetchedRecords, FollowerPosition};
 use crate::protocol::records::any_batch::{AnyBatch, AnyBatches};
 use crate::replica::fault::{FollowerFault, PartitionFault};
 use crate::replica::partition::{INLINE_BYTES, Partition};
+use crate::replica::traffic::Traffic;
 
 impl Partition {
     /// The position from which this replica fetches from the leader in `leader_epoch`. `None` after
@@ -58,7 +59,9 @@ impl Partition {
         self.leader_high_watermark
             .store(fetched.high_watermark, Ordering::Relaxed);
         if !fetched.batches.is_empty() {
+            let bytes = fetched.batches.len() as u64;
             self.append_fetched(position, fetched.batches).await?;
+            self.traffic.add(Traffic::ReplicationBytesIn, bytes);
             // The next fetch acknowledges these records.
             let end = self.reader().log_end_offset();
             self.flush_if_required(end).await?;

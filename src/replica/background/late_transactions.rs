@@ -1,0 +1,99 @@
+//! Finds transactions that hang: they are open in a log, but no coordinator will end them. They stop
+//! consumers with `read_committed` and compaction. Only leaders with an open transaction are checked.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use tracing::warn;
+
+use crate::log::producers::OpenTransaction;
+use crate::os::clock;
+use crate::os::tasks::{self, Tasks};
+use crate::replica::changed_partitions::PartitionKey;
+use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::Partition;
+use crate::replica::partition::config::duration_from_ms;
+
+/// The time that a coordinator has to end a transaction after its timeout
+/// (ProducerStateManager.LATE_TRANSACTION_BUFFER_MS).
+const GRACE_MS: i64 = 5 * 60 * 1000;
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+/// The most transactions that get a line each time.
+const WARNINGS_MAX: usize = 5;
+/// How long a check waits for the lock of a log.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(100);
+
+type LateTransactions = BTreeMap<PartitionKey, (Arc<Partition>, OpenTransaction)>;
+
+impl ReplicaManager {
+    /// The oldest open transaction of a partition, if its last record is older than any timeout
+    /// allows. Waits for the lock of the log until `deadline`.
+    pub(crate) fn late_transaction(
+        &self,
+        partition: &Partition,
+        deadline: Instant,
+    ) -> Option<OpenTransaction> {
+        partition.reader().first_open_txn_offset()?;
+        let open = partition.log.try_lock_until(deadline)?.oldest_open_txn()?;
+        let timeout_ms = i64::from(self.options.startup_config().transaction_max_timeout_ms);
+        let age_ms = clock::wall_ms().saturating_sub(open.last_timestamp);
+        (open.last_timestamp > 0 && age_ms > timeout_ms + GRACE_MS).then_some(open)
+    }
+
+    pub(super) fn start_late_transaction_check(self: &Arc<Self>, tasks: &Tasks) {
+        tasks.spawn_until_stopped(
+            "late-transactions",
+            self.clone().warn_of_late_transactions(),
+        );
+    }
+
+    async fn warn_of_late_transactions(self: Arc<Self>) {
+        let config = self.options.startup_config();
+        let interval_ms = config.transaction_abort_timed_out_transaction_cleanup_interval_ms;
+        let (mut before, mut next_warning) = (LateTransactions::new(), clock::now());
+        loop {
+            let watched = &self.background.open_transactions;
+            watched.wait_until_not_empty().await;
+            clock::sleep(duration_from_ms(interval_ms.into())).await;
+            let (this, keys) = (self.clone(), watched.take_all());
+            let late = tasks::spawn_blocking(move || this.check_transactions(keys)).await;
+            let late = late.unwrap_or_default();
+            // A producer may write records with old timestamps, so one sighting proves nothing.
+            let lasts = |(key, (_, open)): &(&PartitionKey, &(_, OpenTransaction))| {
+                before.get(*key).is_some_and(|(_, earlier)| earlier == open)
+            };
+            let lasting: Vec<_> = late.iter().filter(lasts).map(|(_, it)| it).collect();
+            if !lasting.is_empty() && clock::now() >= next_warning {
+                next_warning = clock::now() + WARNING_INTERVAL;
+                for (partition, open) in lasting.iter().take(WARNINGS_MAX) {
+                    warn!(
+                        partition = %partition.name,
+                        producer_id = open.producer_id,
+                        start_offset = open.start_offset,
+                        partitions_with_late_transactions = lasting.len(),
+                        "a transaction seems to hang, and holds back consumers with read_committed; \
+                         kafka-transactions find-hanging confirms that, and abort ends it"
+                    );
+                }
+            }
+            before = late;
+        }
+    }
+
+    /// Returns the late transactions, and watches the partitions again that still have an open one.
+    fn check_transactions(&self, keys: HashSet<PartitionKey>) -> LateTransactions {
+        let check = |key: PartitionKey| {
+            let partition = self.partition(key.0, key.1)?;
+            partition
+                .is_transaction_watched
+                .store(false, Ordering::SeqCst);
+            partition.check_leader(-1).ok()?;
+            partition.watch_open_transaction();
+            let late = self.late_transaction(&partition, clock::now() + LOCK_TIMEOUT)?;
+            Some((key, (partition, late)))
+        };
+        keys.into_iter().filter_map(check).collect()
+    }
+}
