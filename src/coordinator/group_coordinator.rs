@@ -14,8 +14,8 @@ use tracing::error;
 use super::group::consumer::subscription::resolve_regexes;
 use super::group::records::{GroupRecord, KEY_STRING_BYTES_MAX};
 use super::group::requests::{
-    DeleteTopicOffsets, EndOffsetTransaction, Event, Heartbeat, ListGroups, StoreResolvedRegexes,
-    UnresolvedPatterns,
+    DeleteTopicOffsets, EndOffsetTransaction, Event, GroupSummary, Heartbeat, ListGroups,
+    StoreResolvedRegexes, SummarizeGroups, UnresolvedPatterns,
 };
 use super::group::{Effect, GroupMachine, MetadataView, Settings};
 use super::hosted::Hosted;
@@ -123,6 +123,12 @@ impl GroupCoordinator {
         request: &A,
     ) -> Result<Vec<A::Response>, ErrorCode> {
         self.shards.send_to_all(request).await
+    }
+
+    /// The groups of all loaded partitions.
+    pub(crate) async fn summaries(&self) -> Vec<GroupSummary> {
+        let by_partition = self.shards.send_to_running(&SummarizeGroups).await;
+        by_partition.into_iter().flatten().collect()
     }
 
     /// Whether a group of this node has members, or is still being loaded.

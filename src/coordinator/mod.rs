@@ -10,6 +10,7 @@
 //! - `txn_coordinator`: the coordinator of all transactions.
 //! - `txn`: transactional ids and their transactions, kept in `__transaction_state`.
 //! - `markers`: ends transactions in their partitions.
+//! - `lag`: the offsets and timestamps from which the lag of groups is computed.
 //! - `leaders`: requests to other brokers.
 
 pub(crate) mod entry;
@@ -17,6 +18,7 @@ pub(crate) mod group;
 pub(crate) mod group_coordinator;
 mod hosted;
 mod journal;
+pub(crate) mod lag;
 mod leaders;
 mod load;
 mod markers;

@@ -16,9 +16,10 @@ use super::hosted::Hosted;
 use super::leaders::{ImageSource, LeaderConnections};
 use super::markers::MarkerWriter;
 use super::shards::{self, ShardOptions, Shards};
-use super::txn::records::{TxnRecord, by_topic};
+use super::txn::records::{TxnRecord, TxnState, by_topic};
 use super::txn::requests::{
-    AddMode, AddPartitions, AwaitCompletion, ListTransactions, ListedTransaction, WriteMarkers,
+    AddMode, AddPartitions, AwaitCompletion, CountTransactions, ListTransactions,
+    ListedTransaction, WriteMarkers,
 };
 use super::txn::{TxnMachine, TxnSettings};
 use crate::base::{NodeId, TopicId};
@@ -141,6 +142,16 @@ impl TxnCoordinator {
 
     pub(crate) async fn list(&self) -> Result<Vec<ListedTransaction>, ErrorCode> {
         Ok(self.shards.send_to_all(&ListTransactions).await?.concat())
+    }
+
+    /// The number of transactional ids in each state, in all loaded partitions.
+    pub(crate) async fn count_by_state(&self) -> BTreeMap<&'static str, u64> {
+        let mut all = BTreeMap::from([(TxnState::Ongoing.name(), 0)]);
+        let by_partition = self.shards.send_to_running(&CountTransactions).await;
+        for (state, count) in by_partition.into_iter().flatten() {
+            *all.entry(state).or_default() += count;
+        }
+        all
     }
 
     /// Adds or verifies partitions at this coordinator, and returns a code for each. A producer's

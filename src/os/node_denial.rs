@@ -17,15 +17,22 @@ pub(crate) struct NodeDenialLog(Mutex<Option<Instant>>);
 impl NodeDenialLog {
     /// Logs the consequence of a denial and the way out, at most once a minute.
     pub(crate) fn log(&self, receiver: impl Display, consequence: &str) {
-        let (now, mut logged) = (clock::now(), self.0.lock());
-        if logged.is_some_and(|at| now < at + INTERVAL) {
+        if !self.is_due() {
             return;
         }
-        *logged = Some(now);
-        drop(logged);
         warn!(
             "{consequence}, because {receiver} denies this node the operation ClusterAction; add \
              the principal of this node to super.users there, or allow it in an ACL on the cluster"
         );
+    }
+
+    /// Returns true at most once a minute.
+    pub(crate) fn is_due(&self) -> bool {
+        let (now, mut logged) = (clock::now(), self.0.lock());
+        let is_due = logged.is_none_or(|at| now >= at + INTERVAL);
+        if is_due {
+            *logged = Some(now);
+        }
+        is_due
     }
 }

@@ -27,7 +27,25 @@ pub(crate) const PROCESS_CHECK: i32 = 1000;
 /// transaction. A copy that arrives late must not end that one.
 pub(crate) const HAS_NEXT_EPOCH: i32 = 1000;
 
+/// In a partition of a ListOffsets request: offsets, as 64 bits each. In the response: the timestamp
+/// of the next record at each of them, for the lag of groups. The list may end early.
+pub(crate) const RECORD_TIMESTAMPS: i32 = 1000;
+/// The most timestamps in one response.
+pub(crate) const RECORD_TIMESTAMPS_MAX: usize = 2000;
+/// Stands for the timestamp if no record lies between an offset and the high watermark.
+pub(crate) const NO_RECORD: i64 = i64::MAX;
+
 /// Reads a field of 64 bits; `None` if it is missing or too short.
 pub(crate) fn read_i64(fields: &BTreeMap<i32, Bytes>, tag: i32) -> Option<i64> {
     Some(i64::from_be_bytes(*fields.get(&tag)?.first_chunk()?))
+}
+
+/// Reads a list of numbers of 64 bits, which is empty if the field is missing.
+pub(crate) fn read_i64s(fields: &BTreeMap<i32, Bytes>, tag: i32) -> impl Iterator<Item = i64> {
+    let bytes = fields.get(&tag).map_or(&[][..], |it| it);
+    bytes.as_chunks().0.iter().map(|it| i64::from_be_bytes(*it))
+}
+
+pub(crate) fn encode_i64s(numbers: &[i64]) -> Bytes {
+    numbers.iter().flat_map(|it| it.to_be_bytes()).collect()
 }

@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
@@ -26,6 +27,7 @@ use crate::api::serve::{Refuse, Reply};
 use crate::base::LeaderEpoch;
 use crate::log::leader_epochs::EpochEnd;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::tags::{self, RECORD_TIMESTAMPS, RECORD_TIMESTAMPS_MAX};
 use crate::replica::partition::{FetchIsolation, Partition};
 use crate::security::acl::{Operation, Resource};
 
@@ -95,6 +97,7 @@ pub(in crate::api) async fn list_offsets(
         }
     }
     let mut response = ListOffsetsResponse::default();
+    let mut timestamps_left = RECORD_TIMESTAMPS_MAX;
     for topic in &request.topics {
         let name = topic.name.as_str();
         if let Err(code) = ctx.authorize(Operation::Describe, Resource::Topic(name)) {
@@ -114,12 +117,40 @@ pub(in crate::api) async fn list_offsets(
                 }
                 Some(0) | None => continue,
             };
-            partitions.push(partition_response(ctx.version, it.partition_index, found));
+            let mut result = partition_response(ctx.version, it.partition_index, found);
+            if found.is_ok() && it.unknown_tagged_fields.contains_key(&RECORD_TIMESTAMPS) {
+                let field = Box::pin(record_timestamps(&ctx, name, it, &mut timestamps_left)).await;
+                result = result.with_unknown_tagged_field(RECORD_TIMESTAMPS, field);
+            }
+            partitions.push(result);
         }
         let result = ListOffsetsTopicResponse::default().with_name(topic.name.clone());
         response.topics.push(result.with_partitions(partitions));
     }
     Ok(response.into())
+}
+
+/// The timestamps that another broker needs for the lag of its groups, as far as they can be read.
+async fn record_timestamps(
+    ctx: &RequestContext,
+    topic: &str,
+    requested: &ListOffsetsPartition,
+    left: &mut usize,
+) -> Bytes {
+    let mut timestamps = Vec::new();
+    if ctx.may_quietly(Operation::ClusterAction, Resource::Cluster)
+        && let Ok(partition) = ctx.hosted_partition(topic, requested.partition_index)
+    {
+        let offsets = tags::read_i64s(&requested.unknown_tagged_fields, RECORD_TIMESTAMPS);
+        for offset in offsets.take(*left) {
+            *left -= 1;
+            let Ok(timestamp) = partition.next_timestamp(offset).await else {
+                break;
+            };
+            timestamps.push(timestamp.unwrap_or(tags::NO_RECORD));
+        }
+    }
+    tags::encode_i64s(&timestamps)
 }
 
 async fn find_offset(

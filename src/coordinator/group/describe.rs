@@ -3,8 +3,11 @@
 use std::sync::Arc;
 
 use super::machine::{EventContext, GroupMachine};
-use super::requests::{DeleteGroups, DescribeGroups, DescribedGroup, ListGroups, ListedGroup};
+use super::requests::{
+    DeleteGroups, DescribeGroups, DescribedGroup, GroupSummary, ListGroups, ListedGroup,
+};
 use super::state::group::Group;
+use crate::base::TopicPartition;
 use crate::protocol::error::{ErrorCode, Refusal};
 
 impl GroupMachine {
@@ -22,6 +25,31 @@ impl GroupMachine {
             kind: group.kind(),
         });
         listed.collect()
+    }
+
+    pub(super) fn summarize(&self) -> Vec<GroupSummary> {
+        let summaries = self.groups.iter().map(|(id, group)| {
+            let (members, epoch) = match group {
+                Group::Classic(group) => (group.members.len(), group.generation),
+                Group::Consumer(group) => (group.members.len(), group.epoch),
+            };
+            let topics = self.offsets.committed.get(id).into_iter().flatten();
+            let offsets = topics.flat_map(|(topic, partitions)| {
+                let partitions = partitions.iter();
+                partitions.map(|(index, it)| {
+                    (TopicPartition::new(topic.clone(), *index), it.value.offset)
+                })
+            });
+            GroupSummary {
+                group: id.clone(),
+                kind: group.kind(),
+                state: group.state(),
+                members,
+                epoch,
+                offsets: offsets.collect(),
+            }
+        });
+        summaries.collect()
     }
 
     pub(super) fn describe(&self, req: &DescribeGroups) -> Vec<Result<DescribedGroup, Refusal>> {

@@ -152,6 +152,12 @@ impl GroupMachine {
             Event::FetchOffsets(req) => Answer::FetchOffsets(self.fetch(&req)),
             Event::DeleteOffsets(req) => Answer::DeleteOffsets(self.delete_offsets(ctx, &req)),
             Event::ListGroups(req) => Answer::ListGroups(self.list(&req)),
+            Event::SummarizeGroups(_) => {
+                // Metrics are needed most while commits wait for other replicas.
+                let answer = Answer::SummarizeGroups(self.summarize());
+                ctx.outcome.immediate_responses.push((request_id, answer));
+                return None;
+            }
             Event::DescribeGroups(req) => Answer::DescribeGroups(self.describe(&req)),
             Event::DeleteGroups(req) => Answer::DeleteGroups(self.delete_groups(ctx, &req)),
             Event::ConsumerHeartbeat(req) => {

@@ -188,6 +188,14 @@ impl TxnMachine {
         Some(transaction)
     }
 
+    fn count_by_state(&self) -> BTreeMap<&'static str, u64> {
+        let mut counts = BTreeMap::new();
+        for metadata in self.ids.values() {
+            *counts.entry(metadata.stored.state.name()).or_default() += 1;
+        }
+        counts
+    }
+
     fn list(&self) -> Vec<ListedTransaction> {
         let listed = self.ids.iter().map(|(id, it)| ListedTransaction {
             transactional_id: id.clone(),
@@ -321,6 +329,12 @@ impl Machine for TxnMachine {
             Event::AddPartitions(it) => Answer::AddPartitions(self.add_partitions(&mut step, &it)),
             Event::EndTransaction(it) => {
                 Answer::EndTransaction(self.end_transaction(&mut step, &it))
+            }
+            Event::CountTransactions(_) => {
+                // Metrics are needed most while commits wait for other replicas.
+                let answer = Answer::CountTransactions(self.count_by_state());
+                step.outcome.immediate_responses.push((request_id, answer));
+                return step.outcome;
             }
             Event::MarkersMissing(MarkersMissing(id, partitions)) => {
                 self.unmarked.insert(id, partitions);

@@ -1,5 +1,6 @@
 //! Requests to the transaction state machine, their results, and its effects.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::records::{Transaction, TxnState};
@@ -15,6 +16,7 @@ define_requests! {
     MarkersWritten -> ();
     AwaitCompletion -> ();
     DescribeTransaction -> Option<Transaction>;
+    CountTransactions -> BTreeMap<&'static str, u64>;
     ListTransactions -> Vec<ListedTransaction>;
 }
 
@@ -111,6 +113,10 @@ pub(crate) struct AwaitCompletion(pub(crate) Arc<str>);
 
 #[derive(Clone, Debug)]
 pub(crate) struct DescribeTransaction(pub(crate) Arc<str>);
+
+/// Counts the transactional ids by the names of their states, for metrics.
+#[derive(Clone, Debug)]
+pub(crate) struct CountTransactions;
 
 #[derive(Clone, Debug)]
 pub(crate) struct ListTransactions;

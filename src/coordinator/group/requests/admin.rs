@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::client::Client;
+use crate::base::TopicPartition;
 
 /// Lists the groups of this partition (ListGroups). An empty filter matches all groups.
 #[derive(Clone, Debug)]
@@ -53,4 +54,20 @@ pub(crate) struct DescribedMember {
 pub(crate) struct DeleteGroups {
     /// The ids of the groups, without duplicates.
     pub(crate) groups: Vec<Arc<str>>,
+}
+
+/// Returns the state and the committed offsets of all groups of this partition, for metrics.
+#[derive(Clone, Debug)]
+pub(crate) struct SummarizeGroups;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct GroupSummary {
+    pub(crate) group: Arc<str>,
+    pub(crate) kind: &'static str,
+    pub(crate) state: &'static str,
+    pub(crate) members: usize,
+    /// The generation of a classic group, or the epoch of a consumer group.
+    pub(crate) epoch: i32,
+    /// The committed offsets, sorted by partition.
+    pub(crate) offsets: Vec<(TopicPartition, i64)>,
 }

@@ -14,7 +14,8 @@ mod consumer;
 mod offsets;
 
 pub(crate) use self::admin::{
-    DeleteGroups, DescribeGroups, DescribedGroup, DescribedMember, ListGroups, ListedGroup,
+    DeleteGroups, DescribeGroups, DescribedGroup, DescribedMember, GroupSummary, ListGroups,
+    ListedGroup, SummarizeGroups,
 };
 pub(crate) use self::classic::{
     Heartbeat, JoinGroup, JoinResult, JoinedMember, LeaveGroup, LeavingMember, SyncGroup,
@@ -42,6 +43,7 @@ define_requests! {
     FetchOffsets -> Result<Vec<FetchedTopic>, ErrorCode>;
     DeleteOffsets -> Result<PerPartition<Result<(), ErrorCode>>, ErrorCode>;
     ListGroups -> Vec<ListedGroup>;
+    SummarizeGroups -> Vec<GroupSummary>;
     DescribeGroups -> Vec<Result<DescribedGroup, Refusal>>;
     DeleteGroups -> Vec<Result<(), ErrorCode>>;
     DeleteTopicOffsets -> ();

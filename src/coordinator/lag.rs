@@ -1,0 +1,209 @@
+//! Finds what the lag of a group is computed from: the high watermarks of partitions, and the
+//! timestamps of the records at its committed offsets. Other brokers are asked with ListOffsets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::list_offsets_response::ListOffsetsPartitionResponse;
+use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, TopicName};
+use kafka_protocol::protocol::StrBytes;
+use tracing::warn;
+
+use super::leaders::{ImageSource, LeaderConnections};
+use crate::base::{NodeId, TopicPartition};
+use crate::client::{ConnectionPool, NodeConnector};
+use crate::os::clock;
+use crate::protocol::error::ErrorCode;
+use crate::protocol::tags::{self, RECORD_TIMESTAMPS, RECORD_TIMESTAMPS_MAX};
+use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::Partition;
+
+/// How long a lookup waits for another broker or for the disk. Later values remain unknown.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Looks up offsets and timestamps at the leaders of partitions.
+pub(crate) struct LagLookup {
+    node: NodeId,
+    replicas: Arc<ReplicaManager>,
+    leaders: LeaderConnections,
+}
+
+/// The offsets for which each partition's leader is asked.
+type Questions = BTreeMap<TopicPartition, Vec<i64>>;
+
+/// The same for the partitions that this broker leads.
+type LocalQuestions = Vec<(Arc<Partition>, Vec<i64>)>;
+
+/// For a partition and an offset, the timestamp of the next record; `None` if there is no record.
+pub(crate) type NextTimestamps = BTreeMap<(TopicPartition, i64), Option<i64>>;
+
+impl LagLookup {
+    pub(crate) fn new(
+        node: NodeId,
+        replicas: Arc<ReplicaManager>,
+        connector: NodeConnector,
+        image: ImageSource,
+    ) -> Self {
+        let leaders = LeaderConnections {
+            pool: ConnectionPool::new(connector, format!("broker-{node}-lag")),
+            image,
+            timeout: TIMEOUT,
+            first_refusals: Default::default(),
+            denial: Default::default(),
+        };
+        Self {
+            node,
+            replicas,
+            leaders,
+        }
+    }
+
+    /// The high watermarks of those partitions whose leaders respond.
+    pub(crate) async fn high_watermarks(
+        &self,
+        partitions: BTreeSet<TopicPartition>,
+    ) -> BTreeMap<TopicPartition, i64> {
+        let questions = partitions.into_iter().map(|it| (it, Vec::new()));
+        let (local, remote) = self.by_leader(questions.collect());
+        let responses = self.ask_leaders(&remote).await;
+        let remote = responses.into_iter().map(|(name, it)| (name, it.offset));
+        let local = local
+            .iter()
+            .map(|(it, _)| (it.name.clone(), it.high_watermark()));
+        remote.chain(local).collect()
+    }
+
+    /// The timestamps of the next records at the first offsets in `wanted`. A leader that runs
+    /// Apache Kafka returns none.
+    pub(crate) async fn next_timestamps(
+        &self,
+        wanted: impl Iterator<Item = (TopicPartition, i64)>,
+    ) -> NextTimestamps {
+        let mut questions = Questions::new();
+        for (partition, offset) in wanted.take(RECORD_TIMESTAMPS_MAX) {
+            questions.entry(partition).or_default().push(offset);
+        }
+        let (local, remote) = self.by_leader(questions.clone());
+        let mut found = NextTimestamps::new();
+        let read_local = async {
+            for (partition, offsets) in local {
+                for offset in offsets {
+                    if let Ok(timestamp) = partition.next_timestamp(offset).await {
+                        found.insert((partition.name.clone(), offset), timestamp);
+                    }
+                }
+            }
+        };
+        let (_, responses) = tokio::join!(within_timeout(read_local), self.ask_leaders(&remote));
+        for (name, response) in responses {
+            let offsets = questions.get(&name).into_iter().flatten();
+            let timestamps = tags::read_i64s(&response.unknown_tagged_fields, RECORD_TIMESTAMPS);
+            for (offset, timestamp) in offsets.zip(timestamps) {
+                let timestamp = Some(timestamp).filter(|it| *it != tags::NO_RECORD);
+                found.insert((name.clone(), *offset), timestamp);
+            }
+        }
+        found
+    }
+
+    /// Separates the partitions that this broker leads from those of each other leader.
+    fn by_leader(&self, questions: Questions) -> (LocalQuestions, BTreeMap<NodeId, Questions>) {
+        let image = (self.leaders.image)();
+        let (mut local, mut remote) = (Vec::new(), BTreeMap::<_, Questions>::new());
+        for (name, offsets) in questions {
+            let Some(topic) = image.topics.topic_by_name(&name.topic) else {
+                continue;
+            };
+            match topic.partitions.get(&name.partition).map(|it| it.leader) {
+                Some(leader) if leader == self.node => {
+                    let partition = self.replicas.partition(topic.id, name.partition);
+                    let led = partition.filter(|it| it.check_leader(-1).is_ok());
+                    local.extend(led.map(|it| (it, offsets)));
+                }
+                Some(leader) => drop(remote.entry(leader).or_default().insert(name, offsets)),
+                None => {}
+            }
+        }
+        (local, remote)
+    }
+
+    /// The successful results of one request to each leader.
+    async fn ask_leaders(
+        &self,
+        by_leader: &BTreeMap<NodeId, Questions>,
+    ) -> Vec<(TopicPartition, ListOffsetsPartitionResponse)> {
+        let asked = by_leader.iter().map(|(id, it)| self.ask_leader(*id, it));
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    async fn ask_leader(
+        &self,
+        leader: NodeId,
+        questions: &Questions,
+    ) -> Vec<(TopicPartition, ListOffsetsPartitionResponse)> {
+        let request = list_offsets_request(questions);
+        let response = within_timeout(Box::pin(self.leaders.call(leader, &request))).await;
+        let mut results = Vec::new();
+        for topic in response.flatten().unwrap_or_default().topics {
+            let name: Arc<str> = topic.name.as_str().into();
+            for result in topic.partitions {
+                if result.error_code == ErrorCode::None.code() {
+                    results.push((
+                        TopicPartition::new(name.clone(), result.partition_index),
+                        result,
+                    ));
+                } else if result.error_code == ErrorCode::NotLeaderOrFollower.code() {
+                    self.leaders.record_refusal(leader);
+                } else if result.error_code == ErrorCode::TopicAuthorizationFailed.code()
+                    && self.leaders.denial.is_due()
+                {
+                    warn!(
+                        topic = &*name,
+                        "the lag of groups is unknown, because broker {leader} denies this node the \
+                         operation Describe on a topic; add the principal of this node to \
+                         super.users there, or allow it in an ACL"
+                    );
+                }
+            }
+        }
+        results
+    }
+}
+
+async fn within_timeout<T>(work: impl Future<Output = T>) -> Option<T> {
+    tokio::select! {
+        biased;
+        done = work => Some(done),
+        () = clock::sleep(TIMEOUT) => None,
+    }
+}
+
+/// Asks for the latest offsets as a consumer, for which they are the high watermarks.
+fn list_offsets_request(questions: &Questions) -> ListOffsetsRequest {
+    let mut request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1));
+    for (name, offsets) in questions {
+        let mut partition = ListOffsetsPartition::default()
+            .with_partition_index(name.partition)
+            .with_timestamp(-1);
+        if !offsets.is_empty() {
+            let field = tags::encode_i64s(offsets);
+            partition = partition.with_unknown_tagged_field(RECORD_TIMESTAMPS, field);
+        }
+        match request
+            .topics
+            .last_mut()
+            .filter(|it| it.name.as_str() == &*name.topic)
+        {
+            Some(topic) => topic.partitions.push(partition),
+            None => request.topics.push(
+                ListOffsetsTopic::default()
+                    .with_name(TopicName(StrBytes::from_string(name.topic.to_string())))
+                    .with_partitions(vec![partition]),
+            ),
+        }
+    }
+    request
+}
