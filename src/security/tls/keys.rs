@@ -47,6 +47,11 @@ impl Keys {
         own.cloned().collect()
     }
 
+    /// The certificates of all keys, with those of their signers.
+    pub(super) fn chains(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
+        self.keys.iter().flat_map(|(_, key)| &key.cert)
+    }
+
     /// Warns of certificates that are not valid now.
     pub(super) fn warn_if_out_of_date(&self) {
         let now = clock::wall_ms() / 1000;

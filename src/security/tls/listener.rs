@@ -13,6 +13,7 @@ use tracing::warn;
 
 use super::certificate::Certificate;
 use super::error::TlsError;
+use super::expiry::CertificateExpiry;
 use super::mapping::{MappingRules, NoMatchingRule};
 use super::name::format_name;
 use super::rehearsal::{self, Failure};
@@ -207,6 +208,17 @@ impl TlsListeners {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Each listener with the certificates that it uses. This may wait for a store that is being read.
+    pub(crate) fn expiries(&self) -> impl Iterator<Item = (&str, Vec<CertificateExpiry>)> {
+        let listeners = self.0.iter();
+        listeners.map(|tls| {
+            (
+                &*tls.listener,
+                tls.loaded.lock().reloader.settings().expiries(),
+            )
+        })
     }
 
     /// Checks whether all listeners could use new options. This waits for the disk.

@@ -16,6 +16,7 @@
 //! - [`pbe`]: the encryption of stores and keys with passwords
 //! - [`asn1`]: the encoding of keys, certificates and PKCS#12 files
 //! - [`certificate`]: the fields of certificates
+//! - [`expiry`]: when those of a listener expire
 //! - [`name`]: the text of the names in them
 //! - [`mapping`]: the rules that turn such a name into a principal
 //! - [`pattern`]: Java's syntax of the patterns in these rules
@@ -34,6 +35,7 @@ mod certificate;
 mod contents;
 mod distrust;
 pub(crate) mod error;
+pub(crate) mod expiry;
 pub(crate) mod failure;
 mod host;
 mod identity;

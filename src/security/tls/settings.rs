@@ -13,6 +13,7 @@ use rustls::{
 use tracing::warn;
 
 use super::error::{StoreRole, TlsError};
+use super::expiry::{self, CertificateExpiry};
 use super::identity::Identity;
 use super::keys::Keys;
 use super::source;
@@ -118,6 +119,21 @@ impl Settings {
     /// The owners of the certificates in the key store.
     pub(super) fn identities(&self) -> &[Identity] {
         self.keys.as_ref().map_or(&[], |keys| &keys.identities)
+    }
+
+    /// When the certificates of the stores expire. The system's authorities are left to the system.
+    pub(super) fn expiries(&self) -> Vec<CertificateExpiry> {
+        let own = self.keys.iter().flat_map(|keys| keys.chains());
+        let trust = self
+            .trust
+            .iter()
+            .filter(|_| self.options.trust_store.is_some());
+        let trusted = trust.flat_map(|trust| &trust.certificates);
+        [
+            expiry::of_store("keystore", own),
+            expiry::of_store("truststore", trusted),
+        ]
+        .concat()
     }
 
     /// Warns of own certificates that are not valid now.

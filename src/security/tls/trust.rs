@@ -27,7 +27,7 @@ const INTERMEDIATES_OF_A_NAME_MAX: usize = 2;
 pub(super) struct Trust {
     /// The authorities in the form of webpki, without certificates that it cannot read.
     authorities: Vec<TrustAnchor<'static>>,
-    certificates: Vec<CertificateDer<'static>>,
+    pub(super) certificates: Vec<CertificateDer<'static>>,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
 }
 
