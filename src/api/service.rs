@@ -82,6 +82,7 @@ impl LocalDispatcher {
             read_pause: Default::default(),
             end: Default::default(),
             watches_exit: Default::default(),
+            traffic: Default::default(),
         });
         Self {
             controller,

@@ -1,9 +1,10 @@
-//! What all other modules use: ids, deadlines, back-offs, rates, variable-length integers, a hash and
-//! regular expressions of topic names.
+//! What all other modules use: ids, deadlines, back-offs, rates, histograms, variable-length
+//! integers, a hash and regular expressions of topic names.
 //!
 //! This module does no I/O, reads no clock and uses no random numbers, except to seed hash maps.
 
 mod backoff;
+pub(crate) mod histogram;
 pub(crate) mod ids;
 mod lock_id;
 pub(crate) mod murmur2;

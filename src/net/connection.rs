@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::net::Shutdown;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -22,6 +23,7 @@ use super::budget::{RequestBudget, ReservedBytes};
 use super::handshake::{self, HandshakeError};
 use super::receive::{Socket, describe_bad_frame, read_available, release_buffer};
 use super::registry::ConnectionGuard;
+use super::stats::ListenerStats;
 use super::transport::Transport;
 use super::{CloseConnection, EncodedReply, Service};
 use crate::os::clock;
@@ -107,6 +109,7 @@ pub(super) struct ListenerContext<S> {
     pub(super) authentication: Option<Authentication>,
     /// Limits the log lines about clients that are not authenticated.
     pub(super) log_limit: LogLimit,
+    pub(super) stats: Arc<ListenerStats>,
 }
 
 /// Serves a connection until it ends, and logs the reason.
@@ -149,6 +152,16 @@ pub(super) async fn serve_connection<S: Service>(
             return;
         }
     }
+}
+
+/// A client that only connects and leaves has not failed to log in.
+fn count_login(result: &Result<(), EndReason>, successes: &AtomicU64, failures: &AtomicU64) {
+    let counter = match result {
+        Ok(()) => successes,
+        Err(EndReason::ClosedByServer(_) | EndReason::NotAuthenticated) => failures,
+        Err(EndReason::Disconnected(_) | EndReason::ServerStopped) => return,
+    };
+    counter.fetch_add(1, Ordering::Relaxed);
 }
 
 fn log_end(session: &Session, end: &EndReason) {
@@ -210,6 +223,8 @@ impl<S: Service> Connection<S> {
             Ok(()) => self.log_in(None).await,
             failed => failed,
         };
+        let stats = &self.context.stats;
+        count_login(&identified, &stats.logins, &stats.failed_logins);
         let Err(end) = identified else {
             return true;
         };
@@ -255,10 +270,13 @@ impl<S: Service> Connection<S> {
         let logged_in = context.tasks.until_stopped(Box::pin(login.run(renewal)));
         let logged_in = logged_in.await.ok_or(EndReason::ServerStopped)??;
         self.session_limit = logged_in.limit;
-        self.session = Arc::new(Session {
-            principal: logged_in.principal,
-            ..Session::clone(&self.session)
-        });
+        let mut session = Session::clone(&self.session);
+        if logged_in.principal != session.principal {
+            // The requests before the login have counted for another user.
+            session.traffic.take();
+        }
+        session.principal = logged_in.principal;
+        self.session = Arc::new(session);
         Ok(())
     }
 
@@ -279,11 +297,14 @@ impl<S: Service> Connection<S> {
             }
         }
         let handshake = frame;
-        self.log_in(Some(Renewal {
+        let renewal = Renewal {
             handshake,
             previous,
-        }))
-        .await
+        };
+        let renewed = self.log_in(Some(renewal)).await;
+        let stats = &self.context.stats;
+        count_login(&renewed, &stats.renewed_logins, &stats.failed_renewals);
+        renewed
     }
 
     async fn accept_tls(&mut self) -> Result<(), EndReason> {
@@ -455,9 +476,11 @@ impl<S: Service> Connection<S> {
             clock::sleep(FINAL_WRITE_TIMEOUT).await;
         };
         let progress = || guard.record_activity();
+        let began = clock::now();
         tokio::select! {
             biased;
             written = self.transport.write_all(guard.stream(), &mut chunks, &progress) => {
+                self.context.stats.delayed_writes.lock().record(clock::now() - began);
                 Ok(written?)
             }
             () = stop_timeout => Err(EndReason::ServerStopped),

@@ -111,6 +111,7 @@ pub(in crate::net) async fn register_connection(
         read_pause: ReadPause::default(),
         end: Default::default(),
         watches_exit: Default::default(),
+        traffic: Default::default(),
     };
     (guard, Arc::new(session))
 }
@@ -123,6 +124,7 @@ pub(in crate::net) fn listener_context() -> Arc<ListenerContext<EchoService>> {
         tasks: Tasks::new(),
         tls: None,
         authentication: None,
+        stats: ListenerStats::new("test".into(), Connections::new()),
         log_limit: LogLimit::default(),
     })
 }

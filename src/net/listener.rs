@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use tracing::{debug, info, warn};
@@ -14,6 +15,7 @@ use super::budget::RequestBudget;
 use super::connection::{self, ListenerContext};
 use super::limits::ConnectionLimits;
 use super::registry::{AcceptingListener, Connections};
+use super::stats::ListenerStats;
 use crate::config::options::{EffectiveOptions, Options};
 use crate::os::clock;
 use crate::os::net::{TcpListener, TcpStream};
@@ -59,7 +61,7 @@ impl Listener {
     }
 
     /// Starts a task that accepts connections until the node stops. With `tls`, clients must use TLS;
-    /// with `authentication`, they must log in.
+    /// with `authentication`, they must log in. Returns the counters of the listener.
     pub(crate) fn serve<S: Service>(
         self,
         service: Arc<S>,
@@ -67,8 +69,9 @@ impl Listener {
         tls: Option<Arc<ListenerTls>>,
         authentication: Option<Authentication>,
         tasks: &Tasks,
-    ) {
+    ) -> Arc<ListenerStats> {
         let stop_signal = tasks.clone();
+        let stats = ListenerStats::new(self.name.clone(), group.connections.clone());
         let acceptor = Acceptor {
             is_protected: group.protected_listener.as_deref() == Some(&*self.name),
             context: Arc::new(ListenerContext {
@@ -79,6 +82,7 @@ impl Listener {
                 tls,
                 authentication,
                 log_limit: Default::default(),
+                stats: stats.clone(),
             }),
             listener: self,
             group,
@@ -90,6 +94,7 @@ impl Listener {
                 () = acceptor.accept_connections() => {}
             }
         });
+        stats
     }
 
     async fn pause_after_error(&self, error: &io::Error, next_warning: &mut Instant) {
@@ -123,9 +128,11 @@ impl<S: Service> Acceptor<S> {
         loop {
             match self.listener.socket.accept().await {
                 Ok((stream, peer)) => {
+                    self.context.stats.accepted.fetch_add(1, Ordering::Relaxed);
                     // A refused connection does not count for the limits that all addresses share.
                     quotas.refresh(self.context.service.address_limits());
                     let Some(stream) = quotas.admit(stream, peer, rules.limits.window) else {
+                        self.context.stats.rejected.fetch_add(1, Ordering::Relaxed);
                         continue;
                     };
                     self.wait_for_capacity(&mut rules).await;
@@ -203,6 +210,7 @@ impl<S: Service> Acceptor<S> {
             .connections
             .register(self.accepting_listener(limits), stream, peer);
         let Some(guard) = guard else {
+            self.context.stats.rejected.fetch_add(1, Ordering::Relaxed);
             let most = limits.connections_max_from(peer.ip().to_canonical());
             let cause = format!("its IP address already has {most} connections");
             warn!(%listener, %peer, client = "unknown", cause, "connection closed");
@@ -218,6 +226,7 @@ impl<S: Service> Acceptor<S> {
             read_pause: ReadPause::default(),
             end: Default::default(),
             watches_exit: Default::default(),
+            traffic: Default::default(),
         });
         let run = connection::serve_connection(guard, session, self.context.clone());
         self.context.tasks.spawn_on_worker(slot, "connection", run);

@@ -4,6 +4,7 @@
 //! - `limits`: the most connections, and the highest rate of new ones.
 //! - `address_quotas`: the rate of new connections from each IP address.
 //! - `registry`: all open connections of a node; closes idle ones.
+//! - `stats`: the counters of a listener.
 //! - `connection`: the task that serves one connection.
 //! - `authenticate`: the SASL login of a connection.
 //! - `receive`: reads frames.
@@ -29,6 +30,7 @@ pub(crate) mod listener;
 mod receive;
 pub(crate) mod registry;
 mod send;
+pub(crate) mod stats;
 mod tls;
 mod tls_buffer;
 mod tls_records;

@@ -119,6 +119,11 @@ impl Connections {
             && (listener.is_protected || state.by_id.len() < listener.limits.connections_max)
     }
 
+    pub(super) fn count_on(&self, listener: &str) -> usize {
+        let state = self.state.lock();
+        state.count_by_listener.get(listener).copied().unwrap_or(0)
+    }
+
     /// Returns a future that completes when a connection is closed after this call.
     pub(super) fn connection_closed(&self) -> Notified<'_> {
         self.connection_closed.notified()

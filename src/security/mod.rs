@@ -2,6 +2,7 @@
 //!
 //! - `principal`: the identity of a client.
 //! - `session`: what a node knows about the client of a connection.
+//! - `client_traffic`: the counters that the sessions of one client share.
 //! - `acl`: ACLs, and what they grant.
 //! - `authorizer`: decides whether a client may do something.
 //! - `quota`: decides how long a client is throttled.
@@ -14,6 +15,7 @@
 
 pub(crate) mod acl;
 pub(crate) mod authorizer;
+pub(crate) mod client_traffic;
 pub(crate) mod config_providers;
 #[cfg(test)]
 pub(crate) mod fuzz;

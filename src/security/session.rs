@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use super::client_traffic::ClientTraffic;
 use super::principal::Principal;
 
 /// Whether a listener serves the broker or the controller.
@@ -37,6 +38,8 @@ pub(crate) struct Session {
     pub(crate) end: SessionEnd,
     /// Set once the client is known to take the end of the connection for that of this process.
     pub(crate) watches_exit: OnceLock<()>,
+    /// The counters of the client, from its first request on, if the node serves metrics.
+    pub(crate) traffic: OnceLock<Arc<ClientTraffic>>,
 }
 
 /// Reports the end of a session. It allocates nothing until it is watched.

@@ -1,0 +1,78 @@
+//! Counts durations in fixed buckets, from which Prometheus computes percentiles.
+
+use std::time::Duration;
+
+/// The inclusive upper bounds of the buckets in microseconds. A last bucket has no bound.
+const BOUNDS_MICROS: [u64; 18] = [
+    50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
+    1_000_000, 2_500_000, 5_000_000, 10_000_000, 30_000_000,
+];
+
+/// The number of durations in each bucket, and their sum.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Histogram {
+    counts: [u64; BOUNDS_MICROS.len() + 1],
+    sum_nanos: u128,
+}
+
+impl Histogram {
+    pub(crate) fn record(&mut self, duration: Duration) {
+        let nanos = duration.as_nanos();
+        // Most durations are short, so a search from the start is the quickest.
+        let mut bucket = 0;
+        while bucket < BOUNDS_MICROS.len() && nanos > u128::from(BOUNDS_MICROS[bucket] * 1000) {
+            bucket += 1;
+        }
+        self.counts[bucket] += 1;
+        self.sum_nanos += nanos;
+    }
+
+    /// Records `count` durations of zero.
+    pub(crate) fn record_zeros(&mut self, count: u64) {
+        self.counts[0] += count;
+    }
+
+    /// Adds all durations of another histogram.
+    pub(crate) fn merge(&mut self, other: &Self) {
+        for (own, other) in self.counts.iter_mut().zip(other.counts) {
+            *own += other;
+        }
+        self.sum_nanos += other.sum_nanos;
+    }
+
+    pub(crate) fn count(&self) -> u64 {
+        self.counts.iter().sum()
+    }
+
+    pub(crate) fn sum(&self) -> Duration {
+        Duration::from_nanos_u128(self.sum_nanos)
+    }
+
+    /// Each bound with the number of durations up to it.
+    pub(crate) fn cumulative_counts(&self) -> impl Iterator<Item = (Duration, u64)> {
+        let buckets = BOUNDS_MICROS.into_iter().zip(self.counts);
+        buckets.scan(0, |sum, (bound, count)| {
+            *sum += count;
+            Some((Duration::from_micros(bound), *sum))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_duration_counts_for_every_bound_that_it_does_not_exceed() {
+        let (mut histogram, mut other) = (Histogram::default(), Histogram::default());
+        histogram.record(Duration::from_micros(100));
+        histogram.record(Duration::from_nanos(100_001));
+        other.record(Duration::from_secs(31));
+        other.record_zeros(4);
+        histogram.merge(&other);
+        let counts: Vec<_> = histogram.cumulative_counts().map(|it| it.1).collect();
+        assert_eq!((&counts[..4], counts.last()), (&[4, 5, 6, 6][..], Some(&6)));
+        assert_eq!(histogram.count(), 7);
+        assert_eq!(histogram.sum(), Duration::new(31, 200_001));
+    }
+}

@@ -1,0 +1,46 @@
+//! What has happened on one listener since the start of the node.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use parking_lot::Mutex;
+
+use super::registry::Connections;
+use crate::base::histogram::Histogram;
+
+/// The counters of a listener.
+#[derive(Debug)]
+pub(crate) struct ListenerStats {
+    pub(crate) name: Arc<str>,
+    connections: Arc<Connections>,
+    pub(crate) accepted: AtomicU64,
+    /// The connections that were closed at once because of a limit for their address.
+    pub(crate) rejected: AtomicU64,
+    /// The connections whose client has passed TLS and SASL, or has failed in one of them.
+    pub(crate) logins: AtomicU64,
+    pub(crate) failed_logins: AtomicU64,
+    pub(crate) renewed_logins: AtomicU64,
+    pub(crate) failed_renewals: AtomicU64,
+    /// The times of the writes that had to wait for the client or for the disk.
+    pub(crate) delayed_writes: Mutex<Histogram>,
+}
+
+impl ListenerStats {
+    pub(super) fn new(name: Arc<str>, connections: Arc<Connections>) -> Arc<Self> {
+        Arc::new(Self {
+            name,
+            connections,
+            accepted: AtomicU64::new(0),
+            rejected: AtomicU64::new(0),
+            logins: AtomicU64::new(0),
+            failed_logins: AtomicU64::new(0),
+            renewed_logins: AtomicU64::new(0),
+            failed_renewals: AtomicU64::new(0),
+            delayed_writes: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn open_connections(&self) -> usize {
+        self.connections.count_on(&self.name)
+    }
+}
