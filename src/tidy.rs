@@ -133,7 +133,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "cli",
         &[
             "base", "os", "protocol", "config", "client", "security", "log", "metadata", "quorum",
-            "server", "tools",
+            "http", "server", "tools",
         ],
     ),
     (

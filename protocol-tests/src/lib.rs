@@ -23,6 +23,7 @@ pub mod java;
 pub mod link;
 pub mod load;
 pub mod log_dirs;
+pub mod metrics;
 pub mod network;
 pub mod ports;
 pub mod probes;

@@ -181,6 +181,7 @@ impl TestBroker {
             quorum: quorum.clone(),
             shutdown: Tasks::new(),
             authorizer,
+            request_stats: None,
             client_rates: ClientRates::new(node.options.startup_config()),
         });
         let controller = Arc::new(ControllerServices {
@@ -225,6 +226,7 @@ impl TestBroker {
                 read_pause: ReadPause::default(),
                 end: Default::default(),
                 watches_exit: Default::default(),
+                traffic: Default::default(),
             }),
             _parts: (node, quorum, dir),
         }

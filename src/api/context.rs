@@ -34,6 +34,7 @@ use super::state::creation_failures::CreationFailures;
 use super::state::fetch_session::FetchSessionCache;
 use super::state::producer_ids::ProducerIdPool;
 use super::state::reachability::{self, ReachabilityHints, ip_to_string};
+use super::stats::RequestStats;
 use super::text::{invalid_request, to_arc_str};
 use super::throttle::ClientThrottle;
 use crate::os::tasks::Tasks;
@@ -60,6 +61,8 @@ pub(crate) struct NodeServices {
     pub(crate) authorizer: Option<Arc<Authorizer>>,
     /// What the clients of this role have used of their quotas.
     pub(crate) client_rates: Arc<ClientRates>,
+    /// `None` unless the node serves metrics.
+    pub(crate) request_stats: Option<Arc<RequestStats>>,
 }
 
 /// The services of a running broker, shared by all requests.

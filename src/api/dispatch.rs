@@ -27,11 +27,17 @@ pub(super) fn call_broker(
     frame: Bytes,
 ) -> ReplyFuture {
     let select = |api: &Api| Some((api.key, api.handlers.broker?));
-    let ((key, handler), common, call) =
-        match accept_request(apis, &broker.node, session, true, frame, select) {
-            Ok(accepted) => accepted,
-            Err(reply) => return Box::pin(std::future::ready(reply)),
-        };
+    let ((key, handler), common, call) = match accept_request(
+        apis,
+        &broker.node,
+        session,
+        &RequestOrigin::Connection,
+        frame,
+        select,
+    ) {
+        Ok(accepted) => accepted,
+        Err(reply) => return Box::pin(std::future::ready(reply)),
+    };
     if ![METADATA_KEY, API_VERSIONS_KEY].contains(&key) {
         broker.reachability.request_received(session);
     }
@@ -46,9 +52,8 @@ pub(super) fn call_controller(
     origin: RequestOrigin,
     frame: Bytes,
 ) -> ReplyFuture {
-    let has_quotas = !matches!(origin, RequestOrigin::ThisNode);
     let select = |api: &Api| api.handlers.controller;
-    match accept_request(apis, &controller.node, session, has_quotas, frame, select) {
+    match accept_request(apis, &controller.node, session, &origin, frame, select) {
         Ok((handler, common, call)) => {
             let controller = controller.clone();
             handler(
@@ -69,7 +74,7 @@ fn accept_request<H>(
     apis: &[Api],
     node: &Arc<NodeServices>,
     session: &Arc<Session>,
-    has_quotas: bool,
+    origin: &RequestOrigin,
     mut frame: Bytes,
     select: impl FnOnce(&Api) -> Option<H>,
 ) -> Result<(H, NodeContext, ReceivedRequest), Result<EncodedReply, CloseConnection>> {
@@ -123,13 +128,15 @@ fn accept_request<H>(
         metadata: node.metadata.borrow().clone(),
         throttle: None,
     };
-    if has_quotas {
+    if !matches!(origin, RequestOrigin::ThisNode) {
         context.throttle = client_throttle(&context, api);
     }
     let call = ReceivedRequest {
         api_key: api.key,
         size,
         correlation_id,
+        // A forwarded request is counted by its broker, and here as an Envelope.
+        is_counted: matches!(origin, RequestOrigin::Connection),
         allows_pipelining: api.pipelining.allows(&frame),
         body: frame,
     };

@@ -20,6 +20,8 @@
 //! What all handlers share:
 //! - `serve`: decodes requests and encodes responses.
 //! - `summary`: what a request has cost.
+//! - `stats`: counts requests for metrics.
+//! - `response_errors`: where responses have their error codes.
 //! - `context`: the parts of the broker that handlers use.
 //! - `controller`: the parts of the controller that handlers use.
 //! - `state`: what the broker keeps between requests.
@@ -44,10 +46,12 @@ pub(crate) mod errors;
 mod forward;
 mod groups;
 mod refusals;
+mod response_errors;
 mod security;
 mod serve;
 mod service;
 pub(crate) mod state;
+pub(crate) mod stats;
 mod summary;
 mod table;
 pub(crate) mod text;

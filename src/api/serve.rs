@@ -2,8 +2,9 @@
 
 use std::future::poll_fn;
 use std::ops::Deref;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -12,6 +13,8 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, StrBytes};
 use tracing::error;
 
 use super::context::NodeContext;
+use super::response_errors::ResponseErrors;
+use super::stats::RequestMeter;
 use super::summary::RequestSummary;
 use super::throttle::{ClientThrottle, ThrottledResponse};
 use crate::net::{CloseConnection, EncodedReply};
@@ -55,6 +58,11 @@ pub(super) trait Refuse {
     fn expects_response(&self) -> bool {
         true
     }
+
+    /// Whether the request fetches records for another replica.
+    fn is_replication(&self) -> bool {
+        false
+    }
 }
 
 /// A response that can be encoded as a frame.
@@ -95,6 +103,8 @@ pub(super) struct ReceivedRequest {
     pub(super) size: usize,
     pub(super) correlation_id: i32,
     pub(super) body: Bytes,
+    /// Whether metrics count the request.
+    pub(super) is_counted: bool,
     /// Whether the next requests may be executed while the response to this one is pending.
     pub(super) allows_pipelining: bool,
 }
@@ -109,30 +119,20 @@ pub(super) async fn handle_request<C, D, R, T, H, F>(
 where
     C: Deref<Target = NodeContext> + Into<D>,
     R: Decodable + Refuse<Response = T>,
-    T: EncodeResponse + ThrottledResponse,
+    T: EncodeResponse + ThrottledResponse + ResponseErrors,
     H: FnOnce(D, Arc<R>) -> F,
     F: Future<Output = Result<Reply<T>, Refusal>>,
 {
-    let mut execution = Execution {
-        version: context.version,
-        correlation_id: call.correlation_id,
-        client_id: context.client_id.clone(),
-        throttle: context.throttle.clone(),
-        summary: RequestSummary {
-            api_key: call.api_key,
-            bytes_in: call.size,
-            bytes_out: 0,
-            busy: Duration::ZERO,
-        },
-    };
+    let mut execution = Execution::begin(&context, &call);
     let version = execution.version;
     let decoded = execution.measure(|| request::decode::<R>(&call.body, version).map(Arc::new));
     // The decoded request refers to the parts of the frame that it needs; the rest can be freed.
     drop(call.body);
     let reply = match decoded {
         Ok(request) => {
+            execution.summary.is_replication = request.is_replication();
             let mut handling = pin!(handler(context.into(), request.clone()));
-            let handled = poll_fn(|cx| execution.measure(|| handling.as_mut().poll(cx))).await;
+            let handled = poll_fn(|cx| execution.poll(handling.as_mut(), cx)).await;
             handled.unwrap_or_else(|refusal| refuse(&*request, version, &refusal))
         }
         Err(error) => Reply::CloseConnection(format!(
@@ -156,13 +156,17 @@ where
         }
         Reply::CloseConnection(cause) => {
             let client_id = execution.client_id.clone();
+            if let Some(meter) = &mut execution.meter {
+                meter.closes_connection();
+            }
             execution.end::<R, T>(None)?;
             return Err(CloseConnection { cause, client_id });
         }
     };
+    execution.waits();
     Ok(EncodedReply::Pending {
         response: Box::pin(async move {
-            let response = poll_fn(|cx| execution.measure(|| response.as_mut().poll(cx))).await;
+            let response = poll_fn(|cx| execution.poll(response.as_mut(), cx)).await;
             execution.end::<R, T>(Some(response))
         }),
         allows_pipelining,
@@ -185,10 +189,53 @@ struct Execution {
     correlation_id: i32,
     client_id: Option<StrBytes>,
     throttle: Option<Arc<ClientThrottle>>,
+    meter: Option<RequestMeter>,
     summary: RequestSummary,
 }
 
 impl Execution {
+    fn begin(context: &NodeContext, call: &ReceivedRequest) -> Self {
+        let client_id = context.client_id.as_deref();
+        Self {
+            meter: match &context.node.request_stats {
+                Some(stats) if call.is_counted => {
+                    Some(stats.begin(context.api_name, &context.session, client_id))
+                }
+                Some(_) | None => None,
+            },
+            version: context.version,
+            correlation_id: call.correlation_id,
+            client_id: context.client_id.clone(),
+            throttle: context.throttle.clone(),
+            summary: RequestSummary {
+                api_key: call.api_key,
+                is_replication: false,
+                bytes_in: call.size,
+                bytes_out: 0,
+                busy: Duration::ZERO,
+                throttle_ms: 0,
+            },
+        }
+    }
+
+    /// Executes the request until it is complete or has to wait.
+    fn poll<F>(&mut self, work: Pin<&mut F>, cx: &mut Context<'_>) -> Poll<F::Output>
+    where
+        F: Future + ?Sized,
+    {
+        let polled = self.measure(|| work.poll(cx));
+        if polled.is_pending() {
+            self.waits();
+        }
+        polled
+    }
+
+    fn waits(&mut self) {
+        if let Some(meter) = &mut self.meter {
+            meter.waits();
+        }
+    }
+
     /// Executes a part of the request that does not wait, and adds its time to the summary.
     fn measure<O>(&mut self, part: impl FnOnce() -> O) -> O {
         let is_timed = self.throttle.as_ref().is_some_and(|it| it.is_timed());
@@ -203,18 +250,26 @@ impl Execution {
     /// Ends the request, whatever its outcome. Returns the frame of its response, if it has one.
     fn end<R, T>(mut self, mut response: Option<T>) -> Result<Chunks, CloseConnection>
     where
-        T: EncodeResponse + ThrottledResponse,
+        T: EncodeResponse + ThrottledResponse + ResponseErrors,
     {
         if let Some(throttle) = &self.throttle {
             let field = response.as_mut().and_then(T::throttle_time_ms);
-            throttle.response_ready(&self.summary, field);
+            self.summary.throttle_ms = throttle.response_ready(&self.summary, field);
+        }
+        if let (Some(meter), Some(response)) = (&mut self.meter, &response) {
+            response.visit_errors(&mut |code| meter.error(code));
         }
         let (correlation_id, version) = (self.correlation_id, self.version);
         let encode = |response: T| response.encode_frame(correlation_id, version);
         let encoded = self.measure(|| response.map_or(Ok(Chunks::new()), encode));
+        if let (Ok(chunks), true) = (&encoded, self.throttle.is_some() || self.meter.is_some()) {
+            self.summary.bytes_out = chunks.iter().map(Chunk::len).sum();
+        }
         if let Some(throttle) = &self.throttle {
-            self.summary.bytes_out = encoded.iter().flatten().map(Chunk::len).sum();
             throttle.request_ended(&self.summary);
+        }
+        if let Some(meter) = &self.meter {
+            meter.end(&self.summary);
         }
         encoded.map_err(|error| {
             let api = api_name::<R>();

@@ -1,4 +1,4 @@
-//! What a request has cost, for quotas.
+//! What a request has cost, for quotas and metrics.
 
 use std::time::Duration;
 
@@ -6,6 +6,8 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(super) struct RequestSummary {
     pub(super) api_key: i16,
+    /// Whether the request fetches records for another replica.
+    pub(super) is_replication: bool,
     /// The size of the request, with its header.
     pub(super) bytes_in: usize,
     /// The size of the response's frame.
@@ -13,4 +15,6 @@ pub(super) struct RequestSummary {
     /// The time for which the request has used a thread, without its waits. It is measured only if
     /// a quota limits it.
     pub(super) busy: Duration,
+    /// The time for which the client is throttled after the request.
+    pub(super) throttle_ms: u32,
 }

@@ -184,11 +184,11 @@ impl ClientThrottle {
     }
 
     /// Sets the throttle time of a response, and pauses the connection. The handler or the
-    /// controller may have set a throttle time already.
-    pub(super) fn response_ready(&self, summary: &RequestSummary, field: Option<&mut i32>) {
+    /// controller may have set a throttle time already. Returns that time in milliseconds.
+    pub(super) fn response_ready(&self, summary: &RequestSummary, field: Option<&mut i32>) -> u32 {
         let mut progress = self.progress.lock();
         if progress.is_fetch_admitted {
-            return;
+            return 0;
         }
         let delay = self.count_time(&mut progress, summary);
         let mut millis = throttle_time_ms(delay.max(progress.produce_delay));
@@ -207,6 +207,7 @@ impl ClientThrottle {
             debug!(%listener, %peer, user, api_key, millis, "a client is throttled");
             self.pause(millis);
         }
+        millis.max(0).unsigned_abs()
     }
 
     /// Counts what the response has cost.

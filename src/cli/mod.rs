@@ -30,6 +30,7 @@ use self::settings::StartArgs;
 use self::signals::StopSignals;
 use crate::config::BrokerConfig;
 use crate::config::markdown::options_as_markdown;
+use crate::http::metrics_as_markdown;
 use crate::os::limits;
 use crate::server::node::Node;
 use crate::tools;
@@ -60,6 +61,8 @@ enum Command {
     Quorum(quorum::QuorumCommand),
     /// Print the reference of all options as Markdown.
     Options,
+    /// Print the list of all metrics as Markdown.
+    Metrics,
     /// One of Kafka's tools, by the name of its script without `kafka-`.
     #[command(external_subcommand)]
     Tool(Vec<String>),
@@ -72,7 +75,8 @@ pub(crate) fn run() -> ExitCode {
         Some(Command::Setup(args)) => return set_up(&args),
         Some(Command::Health(args)) => return check_health(&args),
         Some(Command::Quorum(command)) => return repair_quorum(command),
-        Some(Command::Options) => return print_options(),
+        Some(Command::Options) => return print_page(&options_as_markdown()),
+        Some(Command::Metrics) => return print_page(&metrics_as_markdown()),
         Some(Command::Tool(words)) => return run_tool(&words),
         Some(Command::Start(start)) => start,
         None => StartArgs::default(),
@@ -174,9 +178,9 @@ fn print_failure(why: &str) -> ExitCode {
     ExitCode::FAILURE
 }
 
-fn print_options() -> ExitCode {
+fn print_page(page: &str) -> ExitCode {
     // Writing fails if the reader has closed the pipe, such as `head`.
-    match std::io::stdout().write_all(options_as_markdown().as_bytes()) {
+    match std::io::stdout().write_all(page.as_bytes()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(_) => ExitCode::FAILURE,
     }

@@ -13,5 +13,6 @@ mod routes;
 mod server;
 mod view;
 
+pub(crate) use self::metrics::metrics_as_markdown;
 pub(crate) use self::server::HttpServer;
 pub(crate) use self::view::NodeView;

@@ -11,8 +11,9 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tracing::warn;
 
-use super::metrics::Metrics;
+use super::metrics::Scraper;
 use super::view::NodeView;
 
 /// The number of responses with metrics that are in memory at once; other scrapes wait.
@@ -23,7 +24,7 @@ const METRICS_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// What the handlers share.
 struct Handlers {
     node: Arc<NodeView>,
-    metrics: Metrics,
+    metrics: Scraper,
     scrapes: Arc<Semaphore>,
 }
 
@@ -31,7 +32,7 @@ struct Handlers {
 pub(super) fn router(node: Arc<NodeView>) -> Router {
     let handlers = Handlers {
         node,
-        metrics: Metrics::new(),
+        metrics: Scraper::new(),
         scrapes: Arc::new(Semaphore::new(SCRAPES_MAX)),
     };
     Router::new()
@@ -52,8 +53,15 @@ async fn add_common_headers(mut response: Response) -> Response {
 async fn scrape(State(handlers): State<Arc<Handlers>>) -> Response {
     let permit = handlers.scrapes.clone().acquire_owned().await;
     let permit = permit.expect("the semaphore is never closed");
+    let text = match handlers.metrics.scrape(&handlers.node).await {
+        Ok(text) => text,
+        Err(error) => {
+            warn!(%error, "the metrics cannot be collected");
+            return StatusCode::INTERNAL_SERVER_ERROR.into_response();
+        }
+    };
     let body = Bytes::from_owner(Scrape {
-        text: handlers.metrics.render(&handlers.node),
+        text,
         _permit: permit,
     });
     ([(CONTENT_TYPE, METRICS_CONTENT_TYPE)], body).into_response()

@@ -2,12 +2,17 @@
 
 use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
+
 use crate::api::context::BrokerServices;
 use crate::api::controller::ControllerServices;
 use crate::base::NodeId;
 use crate::config::BrokerConfig;
 use crate::config::options::Options;
 use crate::config::roles::Roles;
+use crate::coordinator::lag::LagLookup;
+use crate::net::stats::ListenerStats;
+use crate::os::tasks::WorkerPool;
 use crate::quorum::QuorumView;
 use crate::replica::manager::ReplicaManager;
 
@@ -20,10 +25,16 @@ pub(crate) struct NodeView {
     pub(crate) options: SetOnce<Arc<Options>>,
     /// Set when the metadata log is open.
     pub(crate) quorum: SetOnce<QuorumView>,
+    /// The threads that serve connections; set with the quorum.
+    pub(crate) workers: SetOnce<Arc<WorkerPool>>,
+    /// The listeners that have opened so far.
+    pub(crate) listeners: Mutex<Vec<Arc<ListenerStats>>>,
     /// Set when a controller listens.
     pub(crate) controller: SetOnce<Arc<ControllerServices>>,
     /// Set when a broker has registered, before its logs are loaded.
     pub(crate) replicas: SetOnce<Arc<ReplicaManager>>,
+    /// Set with the replicas.
+    pub(crate) lag: SetOnce<LagLookup>,
     /// Set when a broker listens.
     pub(crate) broker: SetOnce<Arc<BrokerServices>>,
 }
@@ -36,7 +47,10 @@ impl NodeView {
             roles: config.roles,
             options: SetOnce::default(),
             quorum: SetOnce::default(),
+            workers: SetOnce::default(),
+            listeners: Mutex::default(),
             controller: SetOnce::default(),
+            lag: SetOnce::default(),
             replicas: SetOnce::default(),
             broker: SetOnce::default(),
         }

@@ -13,6 +13,7 @@ pub(crate) mod log_limit;
 pub(crate) mod net;
 pub(crate) mod node_denial;
 pub(crate) mod page_cache;
+pub(crate) mod process;
 pub(crate) mod random;
 pub(crate) mod signals;
 #[cfg(test)]

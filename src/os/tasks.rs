@@ -237,6 +237,12 @@ impl WorkerPool {
         Ok(Arc::new(Self { workers, stop }))
     }
 
+    /// The time for which each worker has executed tasks.
+    pub(crate) fn busy_times(&self) -> impl Iterator<Item = std::time::Duration> {
+        let workers = self.workers.iter();
+        workers.map(|worker| worker.runtime.metrics().worker_total_busy_duration(0))
+    }
+
     /// Reserves a slot on the worker thread with the fewest slots in use.
     pub(crate) fn reserve_slot(self: &Arc<Self>) -> WorkerSlot {
         let workers = self.workers.iter().enumerate();

@@ -18,6 +18,7 @@ use crate::api::state::fetch_session::FetchSessionCache;
 use crate::client::ControllerRoute;
 use crate::coordinator::group::MetadataView;
 use crate::coordinator::group_coordinator::GroupCoordinator;
+use crate::coordinator::lag::LagLookup;
 use crate::coordinator::txn_coordinator::TxnCoordinator;
 use crate::log::dirs::LogDirs;
 use crate::os::clock;
@@ -71,12 +72,20 @@ impl Broker {
             &config.endpoints.inter_broker,
         );
         let images = node.quorum.image();
+        let newest_image = Arc::new(move || images.borrow().image.clone());
+        let lag = LagLookup::new(
+            node.id,
+            replicas.clone(),
+            brokers.clone(),
+            newest_image.clone(),
+        );
+        node.view.lag.set(lag);
         let transactions = Arc::new(TxnCoordinator::new(
             config,
             replicas.clone(),
             groups.clone(),
             &brokers,
-            Arc::new(move || images.borrow().image.clone()),
+            newest_image,
             node.tasks.clone(),
         ));
         let parts = BrokerParts {

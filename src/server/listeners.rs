@@ -102,7 +102,7 @@ impl BoundListeners {
                 .map_err(|source| bind_fault(&endpoint, source))?;
             let shown = displayed_address(address);
             info!("listening on {}://{shown}", endpoint.listener);
-            Listener::new(&endpoint.listener, self.kind, socket).serve(
+            let stats = Listener::new(&endpoint.listener, self.kind, socket).serve(
                 dispatcher.clone(),
                 group.clone(),
                 node.tls.get(&endpoint.listener),
@@ -114,6 +114,7 @@ impl BoundListeners {
                     }),
                 tasks,
             );
+            node.view.listeners.lock().push(stats);
         }
         Ok(())
     }

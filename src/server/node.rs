@@ -13,6 +13,7 @@ use super::parts::NodeParts;
 use super::preflight::StartPlan;
 use super::publish::Publisher;
 use super::{authorization, controller, dirs, preflight, registration, security_hints, settings};
+use crate::api::stats::RequestStats;
 use crate::base::NodeId;
 use crate::client::ControllerRoute;
 use crate::config::BrokerConfig;
@@ -76,6 +77,12 @@ impl Node {
         let connector = settings.connector.clone();
         let quorum = Quorum::start(settings, Disk, &tasks, None).await?;
         view.quorum.set(quorum.clone());
+        view.workers.set(workers.clone());
+        let request_stats = options
+            .startup_config()
+            .http
+            .is_some()
+            .then(RequestStats::new);
         let lock_id = Disk.lock_id(&plan.metadata_dir.join(LOCK));
         let random_id = random::random_uuid();
         let parts = NodeParts {
@@ -92,6 +99,7 @@ impl Node {
             authorizer,
             applied: Default::default(),
             view,
+            request_stats,
             workers,
             tasks,
         };

@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use super::authentication::NodeSasl;
 use super::credentials::UsersOnDisk;
 use crate::api::context::NodeServices;
+use crate::api::stats::RequestStats;
 use crate::base::{LockId, NodeId, Uuid};
 use crate::config::Membership;
 use crate::config::options::Options;
@@ -36,6 +37,8 @@ pub(super) struct NodeParts {
     pub(super) applied: watch::Sender<PublishedImage>,
     /// The parts that metrics and health checks read.
     pub(super) view: Arc<NodeView>,
+    /// `None` unless the node serves metrics.
+    pub(super) request_stats: Option<Arc<RequestStats>>,
     pub(super) workers: Arc<WorkerPool>,
     /// The tasks that connections depend on. A part that fails stops them, and so the node.
     pub(super) tasks: Tasks,
@@ -65,6 +68,7 @@ impl NodeParts {
             shutdown: listener_tasks.clone(),
             authorizer: self.authorizer.clone(),
             client_rates: ClientRates::new(self.options.startup_config()),
+            request_stats: self.request_stats.clone(),
         })
     }
 }

@@ -17,6 +17,7 @@ use kafka_protocol::messages::produce_response::{
 use kafka_protocol::messages::{BrokerId, ProduceRequest, ProduceResponse};
 use kafka_protocol::protocol::StrBytes;
 
+use super::traffic;
 use crate::api::context::RequestContext;
 use crate::api::errors::{partition_error, rejected_batch};
 use crate::api::serve::{Refuse, Reply};
@@ -174,6 +175,9 @@ pub(in crate::api) async fn produce(
             }
             let outcome =
                 append_batch(&ctx, &request, writable, data, received, &verifications).await;
+            if ctx.node.request_stats.is_some() {
+                count_traffic(&ctx, writable, data.index, &outcome);
+            }
             // A request can have many batches that fail without waiting. Other tasks must run too.
             tokio::task::coop::consume_budget().await;
             outcomes.push(match outcome {
@@ -216,6 +220,24 @@ pub(in crate::api) async fn produce(
         add_current_leaders(&ctx, &mut response);
         ProduceResponseFrame(response)
     })))
+}
+
+fn count_traffic(
+    ctx: &RequestContext,
+    topic: Result<&Topic, ErrorCode>,
+    index: i32,
+    outcome: &Result<AppendedBatch, PartitionFailure>,
+) {
+    match outcome {
+        Ok(batch) => traffic::count_append(&batch.partition, &batch.appended),
+        Err(failure) => {
+            if let Ok(topic) = topic
+                && let Some(partition) = ctx.broker.replicas.partition(topic.id, index)
+            {
+                traffic::count_refused_append(&partition, failure.refusal.code);
+            }
+        }
+    }
 }
 
 struct PendingCommit {

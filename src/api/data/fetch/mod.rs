@@ -37,6 +37,7 @@ use self::read::PartitionResult;
 use self::response::error_response;
 use self::version::carries_topic_ids;
 use crate::api::context::RequestContext;
+use crate::api::data::traffic;
 use crate::api::serve::{Refuse, Reply};
 use crate::api::state::fetch_session::{FetchContext, SessionUse};
 use crate::os::clock;
@@ -55,6 +56,11 @@ impl Refuse for FetchRequest {
         };
         refused.response.session_id = self.session_id;
         refused
+    }
+
+    fn is_replication(&self) -> bool {
+        // Each version has only one of these fields, and the other one is -1.
+        self.replica_id.0.max(self.replica_state.replica_id.0) >= 0
     }
 }
 
@@ -193,6 +199,18 @@ impl PendingFetch {
             }
         }
         let is_follower = self.client.is_follower();
+        if ctx.node.request_stats.is_some() {
+            for (partition, result) in self.partitions.iter().zip(&results) {
+                if let Ok(replica) = &partition.replica {
+                    traffic::count_read(
+                        replica,
+                        result.record_bytes(),
+                        result.data.error_code,
+                        is_follower,
+                    );
+                }
+            }
+        }
         response::build_response(ctx, self.partitions, results, session_use, is_follower)
     }
 }

@@ -1,0 +1,184 @@
+//! Chooses the topics, partitions and clients that get series when there are more than the cap.
+
+use std::hash::Hash;
+use std::time::{Duration, Instant};
+
+use crate::base::FastMap;
+
+/// Traffic counts half after this time. Scores depend on time and not on the number of scrapes, so
+/// several servers can scrape one node.
+const HALF_LIFE: Duration = Duration::from_secs(60);
+/// A newcomer needs this many times the traffic of a listed one, so that series do not come and go
+/// under an even load.
+const ADVANTAGE_OF_LISTED: f64 = 2.0;
+
+/// What decides whether something is listed.
+pub(super) struct Candidate<K> {
+    pub(super) key: K,
+    /// Its bytes of traffic so far.
+    pub(super) traffic: u64,
+    /// Decides among those without recent traffic.
+    pub(super) size: u64,
+    /// Up to half of the places go to those in trouble first.
+    pub(super) is_troubled: bool,
+}
+
+/// The recent traffic of the candidates of the last scrape, if they were too many.
+pub(super) struct Ranking<K> {
+    scores: FastMap<K, Score>,
+    updated: Option<Instant>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Score {
+    traffic: u64,
+    recent_traffic: f64,
+    is_listed: bool,
+}
+
+impl<K> Default for Ranking<K> {
+    fn default() -> Self {
+        Self {
+            scores: FastMap::default(),
+            updated: None,
+        }
+    }
+}
+
+impl<K: Hash + Ord> Ranking<K> {
+    /// Returns at most `cap` of the items, in their order.
+    pub(super) fn choose<T>(
+        &mut self,
+        now: Instant,
+        cap: usize,
+        items: Vec<T>,
+        describe: impl Fn(&T) -> Candidate<K>,
+    ) -> Vec<T> {
+        let before = std::mem::take(self);
+        if items.len() <= cap {
+            return items;
+        }
+        let elapsed = before.updated.map_or(Duration::ZERO, |at| now - at);
+        let decay = 0.5_f64.powf(elapsed.div_duration_f64(HALF_LIFE));
+        let scored = items.iter().map(describe).enumerate().map(|(at, it)| {
+            let known = before.scores.get(&it.key).copied().unwrap_or_default();
+            (at, known.after(decay, it.traffic), it)
+        });
+        let mut scored: Vec<_> = scored.collect();
+        scored.sort_unstable_by(|(_, a_score, a), (_, b_score, b)| {
+            let by_score = b_score.rank().total_cmp(&a_score.rank());
+            by_score
+                .then(b.size.cmp(&a.size))
+                .then_with(|| a.key.cmp(&b.key))
+        });
+        let mut is_listed = vec![false; items.len()];
+        let troubled = scored.iter().filter(|(_, _, it)| it.is_troubled);
+        let mut places = cap;
+        for (at, _, _) in troubled.take(cap / 2).chain(&scored) {
+            if places > 0 && !std::mem::replace(&mut is_listed[*at], true) {
+                places -= 1;
+            }
+        }
+        self.updated = Some(now);
+        for (at, score, it) in scored.into_iter().filter(|(_, score, _)| score.traffic > 0) {
+            let is_listed = is_listed[at];
+            self.scores.insert(it.key, Score { is_listed, ..score });
+        }
+        let listed = items.into_iter().zip(is_listed).filter(|(_, is)| *is);
+        listed.map(|(item, _)| item).collect()
+    }
+}
+
+impl Score {
+    fn after(self, decay: f64, traffic: u64) -> Self {
+        // A counter starts again when its client returns.
+        let new = traffic.checked_sub(self.traffic).unwrap_or(traffic);
+        Self {
+            traffic,
+            recent_traffic: self.recent_traffic * decay + new as f64,
+            ..self
+        }
+    }
+
+    fn rank(self) -> f64 {
+        let factor = if self.is_listed {
+            ADVANTAGE_OF_LISTED
+        } else {
+            1.0
+        };
+        (self.recent_traffic * factor).floor()
+    }
+}
+
+/// Keeps the `cap` items with the largest keys, in their order. Earlier items win a tie.
+pub(super) fn largest<T, K: Ord>(items: Vec<T>, cap: usize, key: impl Fn(&T) -> K) -> Vec<T> {
+    if items.len() <= cap {
+        return items;
+    }
+    let mut items: Vec<_> = items.into_iter().enumerate().collect();
+    items.select_nth_unstable_by_key(cap, |(at, it)| (std::cmp::Reverse(key(it)), *at));
+    items.truncate(cap);
+    items.sort_unstable_by_key(|(at, _)| *at);
+    items.into_iter().map(|(_, item)| item).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::os::clock;
+
+    /// The indexes of the chosen ones among these totals; those from `troubled` on are in trouble.
+    fn chosen(
+        ranking: &mut Ranking<usize>,
+        now: Instant,
+        totals: &[u64],
+        troubled: usize,
+    ) -> Vec<usize> {
+        ranking.choose(now, 2, (0..totals.len()).collect(), |at| Candidate {
+            key: *at,
+            traffic: totals[*at],
+            size: 0,
+            is_troubled: *at >= troubled,
+        })
+    }
+
+    #[test]
+    fn recent_traffic_displaces_old_traffic_but_slightly_more_does_not() {
+        let (mut ranking, start) = (Ranking::default(), clock::now());
+        assert_eq!(
+            chosen(&mut ranking, start, &[0, 9000, 1000, 900], 9),
+            [1, 2]
+        );
+        assert_eq!(
+            chosen(&mut ranking, start, &[0, 9000, 1000, 1500], 9),
+            [1, 2]
+        );
+        let later = start + 10 * HALF_LIFE;
+        assert_eq!(
+            chosen(&mut ranking, later, &[500, 9000, 1000, 2000], 9),
+            [0, 3]
+        );
+    }
+
+    #[test]
+    fn trouble_takes_half_of_the_places_and_leaves_the_busiest() {
+        let chosen = chosen(&mut Ranking::default(), clock::now(), &[80, 90, 1, 2, 0], 2);
+        assert_eq!(chosen, [1, 3]);
+    }
+
+    #[test]
+    fn only_present_candidates_with_traffic_are_remembered() {
+        let (mut ranking, now) = (Ranking::default(), clock::now());
+        chosen(&mut ranking, now, &[7; 1000], 1000);
+        chosen(&mut ranking, now, &[7, 7, 0, 7], 9);
+        assert_eq!(ranking.scores.len(), 3);
+        chosen(&mut ranking, now, &[7, 7], 9);
+        assert_eq!(ranking.scores.capacity(), 0);
+    }
+
+    #[test]
+    fn the_largest_keep_their_order() {
+        assert_eq!(largest(vec![3, 9, 1, 5, 3], 3, |it| *it), [3, 9, 5]);
+        assert_eq!(largest(vec![3, 9], 0, |it| *it), [0; 0]);
+    }
+}

@@ -1,0 +1,251 @@
+//! Collects the samples of one scrape as text for Prometheus.
+//!
+//! The exporter's recorder is not used, only its formatting: it cannot take histograms that are
+//! counted elsewhere, and it would keep series after the end of what they describe.
+
+use std::fmt::Write;
+use std::sync::Arc;
+use std::time::Duration;
+
+use aws_lc_rs::digest::{SHA256, digest};
+use metrics::{Key, Label};
+use metrics_exporter_prometheus::LabelSet;
+use metrics_exporter_prometheus::formatting::{
+    write_help_line, write_metric_line, write_type_line,
+};
+
+use super::table::{Kind, METRICS, Metric};
+use crate::base::histogram::Histogram;
+
+/// Longer values of labels are cut. The longest name of a topic has 249 bytes.
+const LABEL_BYTES_MAX: usize = 256;
+/// Begins what stands for a control character, or for the rest of a long value.
+const ESCAPE: char = char::REPLACEMENT_CHARACTER;
+
+/// The samples so far, by metric: the format demands that those of one metric are adjacent.
+pub(super) struct Exposition {
+    lines: Vec<String>,
+}
+
+/// The value of a label. Different texts have different values, and none can end its label or line.
+#[derive(Clone, Debug)]
+pub(super) struct LabelValue(Arc<str>);
+
+/// A number that a sample can have.
+pub(super) trait Sample {
+    fn value(self) -> f64;
+}
+
+impl Exposition {
+    pub(super) fn new() -> Self {
+        Self {
+            lines: vec![String::new(); METRICS.len()],
+        }
+    }
+
+    /// Adds a sample without labels.
+    pub(super) fn set(&mut self, metric: Metric, value: impl Sample) {
+        self.add(metric, &[], value);
+    }
+
+    /// Adds a sample with the values of the metric's labels, in the order of its declaration.
+    pub(super) fn add(&mut self, metric: Metric, labels: &[&LabelValue], value: impl Sample) {
+        self.add_all(labels, &[(metric, value.value())]);
+    }
+
+    /// Adds samples of metrics that have the same labels.
+    pub(super) fn add_all(&mut self, labels: &[&LabelValue], samples: &[(Metric, f64)]) {
+        let Some((first, _)) = samples.first() else {
+            return;
+        };
+        let labels = label_set(*first, labels);
+        for (metric, value) in samples {
+            debug_assert_eq!(metric.declaration().labels, first.declaration().labels);
+            debug_assert_ne!(metric.declaration().kind, Kind::Histogram);
+            self.write(*metric, None, &labels, None, *value);
+        }
+    }
+
+    pub(super) fn add_histogram(&mut self, metric: Metric, labels: &[&LabelValue], of: &Histogram) {
+        debug_assert_eq!(metric.declaration().kind, Kind::Histogram);
+        let (labels, count) = (label_set(metric, labels), of.count().value());
+        for (bound, count) in of.cumulative_counts() {
+            let bound = bound.value().to_string();
+            self.write(metric, Some("bucket"), &labels, Some(&bound), count.value());
+        }
+        self.write(metric, Some("bucket"), &labels, Some("+Inf"), count);
+        self.write(metric, Some("sum"), &labels, None, of.sum().value());
+        self.write(metric, Some("count"), &labels, None, count);
+    }
+
+    /// Reports how many things of a kind a cap has left out.
+    pub(super) fn omit(&mut self, kind: &str, count: usize) {
+        self.add(Metric::Omitted, &[&kind.into()], count);
+    }
+
+    fn write(
+        &mut self,
+        metric: Metric,
+        suffix: Option<&'static str>,
+        labels: &LabelSet,
+        bound: Option<&str>,
+        value: f64,
+    ) {
+        let (out, name) = (&mut self.lines[metric as usize], metric.declaration().name);
+        let bound = bound.map(|bound| ("le", bound));
+        write_metric_line(out, name, suffix, labels, bound, value, None);
+    }
+
+    /// The whole text, in the order of the table.
+    pub(super) fn into_text(self) -> String {
+        let bytes = self.lines.iter().map(|lines| lines.len() + 256).sum();
+        let mut text = String::with_capacity(bytes);
+        for (metric, lines) in METRICS.iter().zip(self.lines) {
+            if !lines.is_empty() {
+                write_help_line(&mut text, metric.name, None, None, metric.help());
+                write_type_line(&mut text, metric.name, None, None, metric.kind.name());
+                text.push_str(&lines);
+            }
+        }
+        text
+    }
+}
+
+/// Without values, the result stands for the sum over all values of the labels.
+fn label_set(metric: Metric, values: &[&LabelValue]) -> LabelSet {
+    let names = metric.declaration().labels;
+    debug_assert!(values.is_empty() || values.len() == names.len());
+    let labels = names.iter().zip(values);
+    let labels: Vec<_> = labels
+        .map(|(name, it)| Label::new(*name, it.0.clone()))
+        .collect();
+    LabelSet::from_key_and_global(&Key::from_parts("", labels), &Default::default())
+}
+
+impl From<&str> for LabelValue {
+    fn from(text: &str) -> Self {
+        let (kept, rest) = text.split_at(text.floor_char_boundary(LABEL_BYTES_MAX));
+        let mut value = String::with_capacity(kept.len());
+        for character in kept.chars() {
+            match character {
+                // The exporter takes a backslash for the beginning of an escape that is complete.
+                '\\' => value.push_str("\\\\"),
+                '\n' => value.push('\n'),
+                _ if character.is_control()
+                    || matches!(character, ESCAPE | '\u{2028}' | '\u{2029}') =>
+                {
+                    let _ = write!(value, "{ESCAPE}{:04x}", u32::from(character));
+                }
+                _ => value.push(character),
+            }
+        }
+        if !rest.is_empty() {
+            value.extend([ESCAPE, '#']);
+            for byte in &digest(&SHA256, rest.as_bytes()).as_ref()[..8] {
+                let _ = write!(value, "{byte:02x}");
+            }
+        }
+        Self(value.into())
+    }
+}
+
+impl From<i32> for LabelValue {
+    fn from(number: i32) -> Self {
+        Self(number.to_string().into())
+    }
+}
+
+impl From<&std::path::Path> for LabelValue {
+    fn from(path: &std::path::Path) -> Self {
+        Self::from(&*path.to_string_lossy())
+    }
+}
+
+macro_rules! integer_samples {
+    ($($integer:ty),+) => { $(
+        impl Sample for $integer {
+            fn value(self) -> f64 {
+                self as f64
+            }
+        }
+    )+ };
+}
+
+integer_samples!(i32, i64, u64, usize);
+
+impl Sample for f64 {
+    fn value(self) -> f64 {
+        self
+    }
+}
+
+impl Sample for bool {
+    fn value(self) -> f64 {
+        self.into()
+    }
+}
+
+impl Sample for Duration {
+    fn value(self) -> f64 {
+        self.as_secs_f64()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    /// The value of the label in the only sample, read by the rules of the text format.
+    fn written_and_read(group: &str) -> String {
+        let mut out = Exposition::new();
+        out.add(Metric::GroupMembers, &[&group.into()], 1);
+        let text = out.into_text();
+        assert_eq!(text.lines().count(), 3, "{text}");
+        let line = text.lines().last().unwrap();
+        let rest = line.strip_prefix("kafka_consumergroup_members{consumergroup=\"");
+        let (mut rest, mut value) = (rest.unwrap().chars(), String::new());
+        loop {
+            value.push(match rest.next().unwrap() {
+                '"' => break,
+                '\\' => match rest.next().unwrap() {
+                    'n' => '\n',
+                    escaped @ ('\\' | '"') => escaped,
+                    other => panic!("\\{other} in {line}"),
+                },
+                other => other,
+            });
+        }
+        assert_eq!(rest.as_str(), "} 1", "{line}");
+        value
+    }
+
+    #[test]
+    fn all_short_texts_of_special_characters_stay_in_their_label_and_apart() {
+        let alphabet = ["\\", "\"", "\n", "n", "\r", "\u{fffd}", "000d", "}"];
+        let (mut texts, mut seen) = (vec![String::new()], BTreeMap::new());
+        for _ in 0..4 {
+            let longer = texts
+                .iter()
+                .flat_map(|text| alphabet.map(|it| format!("{text}{it}")));
+            texts = longer.collect();
+            for text in &texts {
+                let value = written_and_read(text);
+                assert!(!value.contains('\r'));
+                assert!(
+                    value == *text || text.contains(['\r', '\u{fffd}']),
+                    "{text:?}"
+                );
+                assert_eq!(seen.insert(value, text.clone()), None, "{text:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn long_texts_are_cut_and_stay_apart() {
+        let [one, other] = ["a", "b"].map(|end| written_and_read(&("€".repeat(10_000) + end)));
+        assert!(one != other && one.len() < 300, "{one}");
+        assert_eq!(written_and_read(&"t".repeat(249)), "t".repeat(249));
+    }
+}

@@ -1,0 +1,268 @@
+//! The metrics of the replicas on a broker: their sums, and the series by topic and by partition.
+//! Sums always cover all replicas, also those without series of their own.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::busiest::{Candidate, Ranking};
+use super::caps::Caps;
+use super::exposition::{Exposition, LabelValue, Sample};
+use super::table::Metric;
+use crate::base::{NodeId, TopicId};
+use crate::metadata::image::MetadataImage;
+use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::Partition;
+use crate::replica::partition::isr::LeaderAndIsr;
+use crate::replica::replication::stats::ReplicationStats;
+use crate::replica::traffic::{DepartedTraffic, Traffic, TrafficCounts};
+
+/// How long a scrape waits in all for the locks of logs with open transactions.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
+
+const TRAFFIC_BY_TOPIC: [(Metric, Traffic); 7] = [
+    (Metric::BytesIn, Traffic::BytesIn),
+    (Metric::BytesOut, Traffic::BytesOut),
+    (Metric::RecordsIn, Traffic::RecordsIn),
+    (Metric::Produces, Traffic::Produces),
+    (Metric::FailedProduces, Traffic::FailedProduces),
+    (Metric::Fetches, Traffic::Fetches),
+    (Metric::FailedFetches, Traffic::FailedFetches),
+];
+
+/// What a broker remembers between scrapes to find its busiest topics and partitions.
+#[derive(Default)]
+pub(super) struct ReplicaMetrics {
+    topics: Ranking<TopicId>,
+    partitions: Ranking<(TopicId, i32)>,
+}
+
+/// A replica at the time of a scrape.
+struct Replica {
+    partition: Arc<Partition>,
+    state: Arc<LeaderAndIsr>,
+    is_leader: bool,
+    has_late_transaction: bool,
+    traffic: TrafficCounts,
+    size: u64,
+}
+
+/// The sums over the replicas of a topic.
+struct TopicSums {
+    id: TopicId,
+    traffic: TrafficCounts,
+    size: u64,
+}
+
+impl ReplicaMetrics {
+    pub(super) fn collect(
+        &mut self,
+        out: &mut Exposition,
+        (node, image): (NodeId, &MetadataImage),
+        manager: &ReplicaManager,
+        (now, caps): (Instant, Caps),
+    ) {
+        collect_replication(out, &manager.replication_stats());
+        let (partitions, departed) = manager.traffic();
+        let read = |(partition, traffic): (Arc<Partition>, _)| {
+            let state = partition.leader_and_isr();
+            let is_leader = state.leader == node && !partition.is_offline();
+            let late = || manager.late_transaction(&partition, now + LOCK_TIMEOUT);
+            Replica {
+                has_late_transaction: is_leader && late().is_some(),
+                size: partition.reader().size(),
+                partition,
+                state,
+                is_leader,
+                traffic,
+            }
+        };
+        let mut replicas: Vec<_> = partitions.into_iter().map(read).collect();
+        collect_node(out, manager, &replicas, departed.of_node);
+
+        let topics = sums_by_topic(&replicas, departed);
+        out.omit("topics", topics.len().saturating_sub(caps.topics));
+        let listed = self
+            .topics
+            .choose(now, caps.topics, topics, |(_, sums)| Candidate {
+                key: sums.id,
+                traffic: sums.traffic.client_bytes(),
+                size: sums.size,
+                is_troubled: false,
+            });
+        for (name, sums) in listed {
+            collect_topic(out, &LabelValue::from(&*name), &sums, (node, image));
+        }
+
+        replicas.retain(|it| !it.partition.is_offline());
+        out.omit("partitions", replicas.len().saturating_sub(caps.partitions));
+        let mut listed = self
+            .partitions
+            .choose(now, caps.partitions, replicas, Replica::candidate);
+        listed.sort_unstable_by(|a, b| a.partition.name.cmp(&b.partition.name));
+        listed.iter().for_each(|replica| replica.collect(out));
+    }
+}
+
+fn collect_replication(out: &mut Exposition, stats: &ReplicationStats) {
+    out.set(Metric::Replicas, stats.partitions);
+    out.set(Metric::OfflineReplicas, stats.offline_replicas);
+    out.set(Metric::Leaders, stats.leaders);
+    out.set(Metric::UnderReplicated, stats.under_replicated);
+    out.set(Metric::AtMinIsr, stats.at_min_isr);
+    out.set(Metric::UnderMinIsr, stats.under_min_isr);
+    out.set(Metric::Reassigning, stats.reassigning);
+    out.set(Metric::IsrExpansions, stats.isr_expansions);
+    out.set(Metric::IsrShrinks, stats.isr_shrinks);
+    out.set(Metric::FailedIsrUpdates, stats.failed_isr_updates);
+    out.add(
+        Metric::FollowerLag,
+        &[&"Replica".into()],
+        stats.follower_lag_max,
+    );
+}
+
+fn collect_node(
+    out: &mut Exposition,
+    manager: &ReplicaManager,
+    replicas: &[Replica],
+    mut traffic: TrafficCounts,
+) {
+    replicas.iter().for_each(|it| traffic += &it.traffic);
+    out.add_all(&[], &traffic_samples(&traffic));
+    out.set(
+        Metric::ReplicationBytesIn,
+        traffic.of(Traffic::ReplicationBytesIn),
+    );
+    out.set(
+        Metric::ReplicationBytesOut,
+        traffic.of(Traffic::ReplicationBytesOut),
+    );
+    let late = replicas.iter().filter(|it| it.has_late_transaction);
+    out.set(Metric::LateTransactions, late.count());
+    for dir in manager.dirs().dirs() {
+        let inside = replicas
+            .iter()
+            .filter(|it| it.partition.dir().id() == dir.id());
+        let size: u64 = inside.map(|it| it.size).sum();
+        out.add(Metric::DirectorySize, &[&dir.path().into()], size);
+    }
+}
+
+fn traffic_samples(traffic: &TrafficCounts) -> [(Metric, f64); TRAFFIC_BY_TOPIC.len()] {
+    TRAFFIC_BY_TOPIC.map(|(metric, kind)| (metric, traffic.of(kind).value()))
+}
+
+fn sums_by_topic(replicas: &[Replica], departed: DepartedTraffic) -> Vec<(Arc<str>, TopicSums)> {
+    let mut by_name = BTreeMap::new();
+    for (id, (name, traffic)) in departed.by_topic {
+        let size = 0;
+        by_name.insert(name, TopicSums { id, traffic, size });
+    }
+    for replica in replicas {
+        let name = replica.partition.name.topic.clone();
+        let sums = by_name.entry(name).or_insert_with(|| TopicSums {
+            id: replica.partition.topic_id,
+            traffic: TrafficCounts::default(),
+            size: 0,
+        });
+        sums.traffic += &replica.traffic;
+        sums.size += replica.size;
+    }
+    by_name.into_iter().collect()
+}
+
+fn collect_topic(
+    out: &mut Exposition,
+    name: &LabelValue,
+    sums: &TopicSums,
+    (node, image): (NodeId, &MetadataImage),
+) {
+    out.add_all(&[name], &traffic_samples(&sums.traffic));
+    out.add(Metric::TopicSize, &[name], sums.size);
+    // Dashboards sum over all nodes, so only the first leader of a topic reports its partitions.
+    if let Some(topic) = image.topics.topic_by_id(sums.id)
+        && let Some(first) = topic.partitions.values().find(|it| it.has_leader())
+        && first.leader == node
+    {
+        out.add(Metric::TopicPartitions, &[name], topic.partitions.len());
+    }
+}
+
+impl Replica {
+    fn is_under_replicated(&self) -> bool {
+        self.is_leader && self.state.isr.len() < self.state.replicas.len()
+    }
+
+    fn candidate(&self) -> Candidate<(TopicId, i32)> {
+        Candidate {
+            key: (self.partition.topic_id, self.partition.name.partition),
+            traffic: self.traffic.client_bytes(),
+            size: self.size,
+            is_troubled: self.is_under_replicated() || self.has_late_transaction,
+        }
+    }
+
+    fn collect(&self, out: &mut Exposition) {
+        let (name, state, offsets) = (&self.partition.name, &self.state, self.partition.offsets());
+        let (in_sync, is_leader) = (state.isr.len(), self.is_leader);
+        let unstable = (offsets.high_watermark - offsets.last_stable_offset).max(0);
+        let mut samples = vec![
+            (Metric::LogSize, self.size.value()),
+            (Metric::LogEndOffset, offsets.log_end_offset.value()),
+            (
+                Metric::LogSegments,
+                self.partition.reader().segment_count().value(),
+            ),
+            (Metric::LastStableOffsetLag, unstable.value()),
+            (
+                Metric::LedReplicaCount,
+                (state.replicas.len() * usize::from(is_leader)).value(),
+            ),
+            (
+                Metric::IsAtMinIsr,
+                (is_leader && in_sync == state.required_in_sync()).value(),
+            ),
+            (
+                Metric::IsUnderMinIsr,
+                (is_leader && !state.has_min_isr()).value(),
+            ),
+        ];
+        // The counters of a former leader stay, so that sums over all nodes do not decrease.
+        if is_leader || self.traffic.client_bytes() > 0 {
+            samples.extend([
+                (
+                    Metric::PartitionBytesIn,
+                    self.traffic.of(Traffic::BytesIn).value(),
+                ),
+                (
+                    Metric::PartitionBytesOut,
+                    self.traffic.of(Traffic::BytesOut).value(),
+                ),
+                (
+                    Metric::PartitionRecordsIn,
+                    self.traffic.of(Traffic::RecordsIn).value(),
+                ),
+            ]);
+        }
+        if is_leader {
+            let is_preferred = state.replicas.first() == Some(&state.leader);
+            samples.extend([
+                (Metric::HighWatermark, offsets.high_watermark.value()),
+                (Metric::OldestOffset, offsets.log_start_offset.value()),
+                (Metric::Leader, state.leader.0.value()),
+                (Metric::IsLeaderPreferred, is_preferred.value()),
+                (Metric::ReplicaCount, state.replicas.len().value()),
+                (Metric::IsrSize, in_sync.value()),
+                (
+                    Metric::IsUnderReplicated,
+                    self.is_under_replicated().value(),
+                ),
+            ]);
+        }
+        out.add_all(
+            &[&LabelValue::from(&*name.topic), &name.partition.into()],
+            &samples,
+        );
+    }
+}

@@ -1,0 +1,131 @@
+//! Performs a scrape: it asks the coordinators, and then reads all other parts that the node has.
+
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::{Mutex, oneshot};
+
+use super::busiest::Ranking;
+use super::caps::Caps;
+use super::exposition::Exposition;
+use super::recent::Readings;
+use super::replicas::ReplicaMetrics;
+use super::table::Metric;
+use super::{groups, process, quorum, requests, storage};
+use crate::client::HostAndPort;
+use crate::http::view::NodeView;
+use crate::metadata::image::MetadataImage;
+use crate::os::{clock, tasks};
+use crate::quorum::QuorumCounts;
+use crate::security::client_traffic::ClientName;
+
+/// Produces the text of `/metrics`, for one scrape at a time.
+pub(in crate::http) struct Scraper(Arc<Mutex<History>>);
+
+/// What is kept from one scrape to the next.
+struct History {
+    started_ms: i64,
+    replicas: ReplicaMetrics,
+    clients: Ranking<ClientName>,
+    busy_times: Readings<Duration>,
+    quorum: Readings<QuorumCounts>,
+}
+
+impl Scraper {
+    pub(in crate::http) fn new() -> Self {
+        let now = clock::now();
+        Self(Arc::new(Mutex::new(History {
+            started_ms: clock::wall_ms(),
+            replicas: ReplicaMetrics::default(),
+            clients: Ranking::default(),
+            busy_times: Readings::new(now),
+            quorum: Readings::new(now),
+        })))
+    }
+
+    /// The current values in the text format of Prometheus.
+    pub(in crate::http) async fn scrape(&self, node: &Arc<NodeView>) -> io::Result<String> {
+        let mut history = self.0.clone().lock_owned().await;
+        let mut out = Exposition::new();
+        collect_from_coordinators(&mut out, node).await;
+        let (node, (done, text)) = (node.clone(), oneshot::channel());
+        // The rest may wait for a disk. A thread of the blocking pool would outlive the scrape, and
+        // its later end would wake an idle node.
+        tasks::spawn_thread("scrape", move || {
+            history.collect(&mut out, &node, clock::now());
+            drop((history, node));
+            // Sending fails if the client has left.
+            let _ = done.send(out.into_text());
+        })?;
+        text.await.map_err(io::Error::other)
+    }
+}
+
+async fn collect_from_coordinators(out: &mut Exposition, node: &NodeView) {
+    let (Some(broker), Some(lookup)) = (node.broker.get(), node.lag.get()) else {
+        return;
+    };
+    let caps = Caps::from_options(&broker.node.options.current().config);
+    groups::collect(out, &broker.groups, lookup, caps).await;
+    for (state, count) in broker.transactions.count_by_state().await {
+        out.add(Metric::TransactionalIds, &[&state.into()], count);
+    }
+}
+
+impl History {
+    fn collect(&mut self, out: &mut Exposition, node: &NodeView, now: Instant) {
+        process::collect(out, node, self.started_ms);
+        let (Some(options), Some(quorum)) = (node.options.get(), node.quorum.get()) else {
+            return;
+        };
+        let config = &options.current().config;
+        let caps = Caps::from_options(config);
+        quorum::collect_quorum(out, quorum, &mut self.quorum, now);
+        if node.roles.controller {
+            quorum::collect_voters(out, quorum, config);
+            quorum::collect_controller(out, quorum, node.id);
+        }
+
+        let replicas = node.replicas.get();
+        storage::collect_space(out, quorum.data_directory(), replicas.map(|it| it.dirs()));
+        let image = quorum.image().borrow().image.clone();
+        if let Some(replicas) = replicas {
+            storage::collect_failures(out, replicas.dirs());
+            storage::collect_compaction(out, &replicas.cleaner_stats());
+            self.replicas
+                .collect(out, (node.id, &image), replicas, (now, caps));
+        }
+
+        for listener in node.listeners.lock().iter() {
+            requests::collect_listener(out, listener);
+        }
+        if let Some(workers) = node.workers.get() {
+            requests::collect_threads(out, workers, &mut self.busy_times, now);
+        }
+        let broker = node.broker.get().map(|it| &it.node);
+        if broker.is_some() {
+            collect_address(out, node, &image);
+        }
+        if let Some(services) = broker.or_else(|| node.controller.get().map(|it| &it.node))
+            && let Some(stats) = &services.request_stats
+        {
+            requests::collect_certificates(out, &services.tls);
+            requests::collect_requests(out, stats);
+            requests::collect_clients(out, stats, &mut self.clients, (now, caps.clients));
+        }
+    }
+}
+
+fn collect_address(out: &mut Exposition, node: &NodeView, image: &MetadataImage) {
+    let registration = image.brokers.registration(node.id);
+    if let Some(endpoint) = registration.and_then(|it| it.endpoints.first()) {
+        let (host, port) = (endpoint.host.clone(), endpoint.port);
+        let address = HostAndPort { host, port }.to_string();
+        out.add(
+            Metric::BrokerInfo,
+            &[&node.id.0.into(), &address.as_str().into()],
+            1,
+        );
+    }
+}

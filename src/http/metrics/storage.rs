@@ -1,0 +1,60 @@
+//! The metrics of directories and of compaction.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use super::exposition::{Exposition, Sample};
+use super::table::Metric;
+use crate::log::dirs::LogDirs;
+use crate::os::disk::Disk;
+use crate::replica::cleaner_stats::CleanerStats;
+
+/// Reports the space of the metadata directory and of the log directories that have not failed.
+pub(super) fn collect_space(out: &mut Exposition, metadata_dir: &Path, dirs: Option<&LogDirs>) {
+    let dirs = dirs.map(LogDirs::dirs).unwrap_or_default();
+    let paths = dirs.iter().map(|dir| dir.path()).chain([metadata_dir]);
+    for path in paths.collect::<BTreeSet<_>>() {
+        if let Ok(space) = Disk.space(path) {
+            let samples = [
+                (Metric::DirectoryFree, space.usable.value()),
+                (Metric::DirectoryCapacity, space.total.value()),
+            ];
+            out.add_all(&[&path.into()], &samples);
+        }
+    }
+}
+
+pub(super) fn collect_failures(out: &mut Exposition, dirs: &LogDirs) {
+    let online = dirs.dirs();
+    out.set(
+        Metric::OfflineDirectories,
+        dirs.paths().len() - online.len(),
+    );
+    for path in dirs.paths() {
+        let is_offline = online.iter().all(|dir| dir.path() != path);
+        out.add(
+            Metric::IsDirectoryOffline,
+            &[&path.as_path().into()],
+            is_offline,
+        );
+    }
+}
+
+pub(super) fn collect_compaction(out: &mut Exposition, stats: &CleanerStats) {
+    out.set(Metric::DirtyPercent, stats.max_dirty_percent);
+    let since = stats.since_last_run.map(|it| (it.value() * 1000.0).floor());
+    out.set(Metric::SinceCompaction, since.unwrap_or(-1.0));
+    out.set(Metric::RecopyPercent, stats.recopy_percent);
+    out.set(Metric::BufferPercent, stats.buffer_utilization_percent);
+    out.set(Metric::CompactionTime, stats.clean_time);
+    out.set(Metric::CompactionDelay, stats.compaction_delay);
+    out.set(Metric::CrashedCompactions, stats.dead_threads);
+    out.set(Metric::CompactionBytes, stats.io_bytes);
+    for logs in &stats.uncleanable {
+        let samples = [
+            (Metric::UncleanableLogs, logs.partitions.value()),
+            (Metric::UncleanableBytes, logs.bytes.value()),
+        ];
+        out.add_all(&[&logs.directory.as_path().into()], &samples);
+    }
+}
