@@ -19,6 +19,7 @@ use crate::metadata::image::features::KRAFT_VERSION;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::process_check::ProcessCheck;
 use crate::protocol::tags;
+use crate::quorum::LeaderContact;
 
 /// The first version with the name of the client's software, and with features.
 const FIRST_VERSION_WITH_SOFTWARE_NAME: i16 = 3;
@@ -52,6 +53,16 @@ pub(super) fn api_versions(
         response
             .unknown_tagged_fields
             .insert(tags::PROCESS_CHECK, route);
+    }
+    if request
+        .unknown_tagged_fields
+        .contains_key(&tags::HAS_QUORUM)
+    {
+        let has_quorum = ctx.node.quorum.leader_contact() == LeaderContact::Current;
+        let field = vec![u8::from(has_quorum)].into();
+        response
+            .unknown_tagged_fields
+            .insert(tags::HAS_QUORUM, field);
     }
     Ok(response)
 }

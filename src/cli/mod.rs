@@ -5,7 +5,7 @@
 //! - `logger_aliases`: the former paths of modules in its filter
 //! - `signals`: the signals that stop a node
 //! - `setup`: writes the configuration of a container
-//! - `health`: checks whether the node on this machine is in service
+//! - `health`: asks a node whether it is live, ready or can be stopped
 //! - `storage`: formats and describes log directories
 //! - `quorum`: compares copies of the metadata, and rebuilds a quorum
 
@@ -51,10 +51,10 @@ enum Command {
     Start(StartArgs),
     /// Write the configuration of a container from mounted files and KAFKA_* variables.
     Setup(setup::SetupArgs),
-    /// Check that the node on this machine responds, is not fenced and has usable log directories.
+    /// Ask a node whether it is live, ready, or can be stopped.
     ///
-    /// The exit code is 1 otherwise. The quorum and the replicas of partitions are not checked, so
-    /// writes can fail although a node is healthy.
+    /// The exit code is 0 for yes. Otherwise it is 1, and the reasons are printed. The node is found
+    /// by --address or by its options; can-stop needs a node with http.address.
     Health(health::HealthArgs),
     /// Compare copies of the metadata, and rebuild a quorum that has lost its majority or was divided.
     #[command(subcommand)]
@@ -122,10 +122,14 @@ fn run_tool(words: &[String]) -> ExitCode {
     }
 }
 
-/// Removes the options of a Java virtual machine after `start`. Scripts that start Kafka append them.
+/// Removes the options of a Java virtual machine after `start`. Scripts that start Kafka append them,
+/// and the image repeats the arguments of the start after `health`.
 fn without_java_options(words: impl Iterator<Item = OsString>) -> Vec<OsString> {
     let mut words: Vec<OsString> = words.collect();
-    if words.get(1).is_some_and(|command| command == "start") {
+    if words
+        .get(1)
+        .is_some_and(|command| command == "start" || command == "health")
+    {
         let is_java = |word: &OsString| {
             let word = word.as_encoded_bytes();
             JAVA_OPTIONS.iter().any(|option| word.starts_with(option))
@@ -161,13 +165,16 @@ fn check_health(args: &health::HealthArgs) -> ExitCode {
         Ok(runtime) => runtime,
         Err(why) => return print_failure(&format!("the async runtime cannot start: {why}")),
     };
-    match runtime.block_on(health::check(args)) {
-        Ok(None) => ExitCode::SUCCESS,
-        Ok(Some(unchecked)) => {
-            print_failure(&unchecked.to_string());
-            ExitCode::SUCCESS
+    let checked = runtime.block_on(health::check(args));
+    // A name lookup that has timed out must not delay the exit.
+    runtime.shutdown_background();
+    match checked {
+        Ok(answer) if answer.is_yes && answer.lines.is_empty() => ExitCode::SUCCESS,
+        Ok(answer) => {
+            print_failure(answer.to_string().trim_end());
+            ExitCode::from(u8::from(!answer.is_yes))
         }
-        Err(why) => print_failure(&why.to_string()),
+        Err(why) => print_failure(&why),
     }
 }
 

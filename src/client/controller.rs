@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AlterPartitionRequest, AssignReplicasToDirsRequest,
     BrokerHeartbeatRequest, BrokerRegistrationRequest, ControllerRegistrationRequest,
-    CreateTopicsRequest, DescribeAclsRequest, EnvelopeRequest,
+    CreateTopicsRequest, DescribeAclsRequest, DescribeQuorumRequest, EnvelopeRequest,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use parking_lot::Mutex;
@@ -218,6 +218,13 @@ impl ControllerRequest for AlterPartitionRequest {
         let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         is_not_controller(response.error_code)
             || partitions.any(|partition| is_not_controller(partition.error_code))
+    }
+}
+
+impl ControllerRequest for DescribeQuorumRequest {
+    fn is_not_controller(response: &Self::Response) -> bool {
+        let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+        partitions.any(|it| it.error_code == ErrorCode::NotLeaderOrFollower.code())
     }
 }
 

@@ -141,6 +141,11 @@ impl GroupCoordinator {
         !listed.is_ok_and(|groups| groups.iter().flatten().all(|it| it.state == "Empty"))
     }
 
+    /// Whether some groups of this node cannot be served yet, since their partition is loading.
+    pub(crate) fn is_loading(&self) -> bool {
+        self.shards.is_loading()
+    }
+
     /// Starts the state machines of all partitions that this node leads at startup.
     pub(crate) fn start(&self, image: &MetadataImage) {
         self.shards.start(image);

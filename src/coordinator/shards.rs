@@ -387,6 +387,15 @@ impl<M: Hosted> Shards<M> {
         }
     }
 
+    /// Whether a state machine is still replaying its partition.
+    pub(super) fn is_loading(&self) -> bool {
+        let is_loading = |it: &Shard<M>| matches!(*it.machine.borrow(), ShardState::Loading);
+        let shards = self.shards.lock();
+        shards
+            .values()
+            .any(|it| is_loading(it) && !it.must_restart())
+    }
+
     /// Starts the state machines of all partitions that this node leads at startup.
     pub(super) fn start(&self, image: &MetadataImage) {
         if let Some(topic) = image.topics.topic_by_name(M::TOPIC) {

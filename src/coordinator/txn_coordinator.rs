@@ -263,6 +263,11 @@ impl TxnCoordinator {
             .collect()
     }
 
+    /// Whether some transactions of this node cannot be served yet, since their partition is loading.
+    pub(crate) fn is_loading(&self) -> bool {
+        self.shards.is_loading()
+    }
+
     /// Starts the state machines of all partitions that this node leads at startup.
     pub(crate) fn start(&self, image: &MetadataImage) {
         self.shards.start(image);

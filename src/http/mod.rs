@@ -5,14 +5,17 @@
 //! - `deadline`: limits the time that a client may take.
 //! - `routes`: the paths, and the headers of responses.
 //! - `view`: the parts of the node that handlers read.
+//! - `health`: the health checks.
 //! - `metrics`: metrics for Prometheus.
 
 mod deadline;
+mod health;
 mod metrics;
 mod routes;
 mod server;
 mod view;
 
+pub(crate) use self::health::{ACCEPT_UNAVOIDABLE, Answer, FREE_BYTES_MIN, Question};
 pub(crate) use self::metrics::metrics_as_markdown;
 pub(crate) use self::server::HttpServer;
 pub(crate) use self::view::NodeView;

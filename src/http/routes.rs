@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::State;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
-use axum::http::{HeaderValue, StatusCode};
+use axum::http::{HeaderValue, StatusCode, Uri};
 use axum::middleware::map_response;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -13,6 +13,7 @@ use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tracing::warn;
 
+use super::health::{ACCEPT_UNAVOIDABLE, Answer, Question, ReadinessCheck, StopCheck};
 use super::metrics::Scraper;
 use super::view::NodeView;
 
@@ -20,12 +21,15 @@ use super::view::NodeView;
 const SCRAPES_MAX: usize = 8;
 /// The text format of Prometheus.
 const METRICS_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+const PATHS: &str = "the paths are /metrics, /healthz, /readyz and /can-stop\n";
 
 /// What the handlers share.
 struct Handlers {
     node: Arc<NodeView>,
     metrics: Scraper,
     scrapes: Arc<Semaphore>,
+    readiness: ReadinessCheck,
+    stop_check: StopCheck,
 }
 
 /// Returns the handlers of all paths. A handler of GET also serves HEAD.
@@ -34,10 +38,15 @@ pub(super) fn router(node: Arc<NodeView>) -> Router {
         node,
         metrics: Scraper::new(),
         scrapes: Arc::new(Semaphore::new(SCRAPES_MAX)),
+        readiness: ReadinessCheck::new(),
+        stop_check: StopCheck::default(),
     };
     Router::new()
         .route("/metrics", get(scrape))
-        .fallback((StatusCode::NOT_FOUND, "metrics are at /metrics\n"))
+        .route(Question::Live.path(), get(live))
+        .route(Question::Ready.path(), get(ready))
+        .route(Question::CanStop.path(), get(can_stop))
+        .fallback((StatusCode::NOT_FOUND, PATHS))
         .method_not_allowed_fallback((StatusCode::METHOD_NOT_ALLOWED, "ask with GET or HEAD\n"))
         .layer(map_response(add_common_headers))
         .with_state(Arc::new(handlers))
@@ -48,6 +57,36 @@ async fn add_common_headers(mut response: Response) -> Response {
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
+}
+
+async fn live() -> Response {
+    respond(&Answer::unless(Question::Live, Vec::new()))
+}
+
+async fn ready(State(handlers): State<Arc<Handlers>>) -> Response {
+    respond(&handlers.readiness.answer(&handlers.node).await)
+}
+
+async fn can_stop(State(handlers): State<Arc<Handlers>>, uri: Uri) -> Response {
+    let accepts_losses = match uri.query().unwrap_or_default() {
+        "" => false,
+        ACCEPT_UNAVOIDABLE => true,
+        // A script with a misspelled query would otherwise wait in vain.
+        _ => {
+            let text = format!("the only query is ?{ACCEPT_UNAVOIDABLE}\n");
+            return (StatusCode::BAD_REQUEST, text).into_response();
+        }
+    };
+    let answer = handlers.stop_check.answer(&handlers.node, accepts_losses);
+    respond(&Box::pin(answer).await)
+}
+
+fn respond(answer: &Answer) -> Response {
+    let status = match answer.is_yes {
+        true => StatusCode::OK,
+        false => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    (status, answer.to_string()).into_response()
 }
 
 async fn scrape(State(handlers): State<Arc<Handlers>>) -> Response {

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use crate::api::context::BrokerServices;
 use crate::api::controller::ControllerServices;
 use crate::base::NodeId;
+use crate::client::{ControllerRoute, NodeConnector};
 use crate::config::BrokerConfig;
 use crate::config::options::Options;
 use crate::config::roles::Roles;
@@ -29,14 +30,20 @@ pub(crate) struct NodeView {
     pub(crate) workers: SetOnce<Arc<WorkerPool>>,
     /// The listeners that have opened so far.
     pub(crate) listeners: Mutex<Vec<Arc<ListenerStats>>>,
+    /// Set after `quorum`. It leads only to controllers of other processes.
+    pub(crate) controller_route: SetOnce<ControllerRoute>,
     /// Set when a controller listens.
     pub(crate) controller: SetOnce<Arc<ControllerServices>>,
     /// Set when a broker has registered, before its logs are loaded.
     pub(crate) replicas: SetOnce<Arc<ReplicaManager>>,
     /// Set with the replicas.
     pub(crate) lag: SetOnce<LagLookup>,
+    /// Set after `replicas`. It connects to the inter-broker listeners.
+    pub(crate) broker_connector: SetOnce<NodeConnector>,
     /// Set when a broker listens.
     pub(crate) broker: SetOnce<Arc<BrokerServices>>,
+    /// Set when the stop of the node begins.
+    pub(crate) stopping: SetOnce<()>,
 }
 
 impl NodeView {
@@ -49,10 +56,13 @@ impl NodeView {
             quorum: SetOnce::default(),
             workers: SetOnce::default(),
             listeners: Mutex::default(),
+            controller_route: SetOnce::default(),
             controller: SetOnce::default(),
             lag: SetOnce::default(),
             replicas: SetOnce::default(),
+            broker_connector: SetOnce::default(),
             broker: SetOnce::default(),
+            stopping: SetOnce::default(),
         }
     }
 }

@@ -23,6 +23,10 @@ pub(crate) const HELD_LOCK: i32 = 1001;
 /// expects. In the response: whether they are right. See [`super::process_check`].
 pub(crate) const PROCESS_CHECK: i32 = 1000;
 
+/// In an ApiVersions request of `barnabas health`, without content. In the response: one byte, which is
+/// 1 if the node has contact with an active controller and 0 otherwise.
+pub(crate) const HAS_QUORUM: i32 = 1001;
+
 /// In a marker of WriteTxnMarkers, without content: the marker has the epoch of the producer's next
 /// transaction. A copy that arrives late must not end that one.
 pub(crate) const HAS_NEXT_EPOCH: i32 = 1000;

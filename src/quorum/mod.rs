@@ -9,6 +9,7 @@
 //! - `stats`: counts records and requests
 //! - `metadata_loader`: applies committed batches to the image
 //! - `progress`: how far other nodes have copied the log
+//! - `contact`: the times of the last contact with a leader, and of commits
 //! - `shared`: the open log and the published values, which the running parts share
 //! - `rpc/`: the requests between voters
 //! - `election/`: when a voter stands for election or resigns
@@ -26,6 +27,7 @@
 //!     └── leader and image  <─ metadata_loader <─ state_machine <─ committed batches
 //! ```
 
+mod contact;
 mod driver;
 mod election;
 mod fault;
@@ -62,6 +64,7 @@ use crate::os::tasks::{self, Tasks};
 use driver::ThreadInputs;
 use fault::IoContext;
 
+pub(crate) use contact::LeaderContact;
 pub(crate) use fault::Fault;
 pub(crate) use fetches::{FETCH_BYTES_MAX, FetchedLog};
 pub(crate) use metadata_loader::{ImageUpdate, ImageUpdates, PublishedImage};

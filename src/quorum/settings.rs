@@ -69,6 +69,13 @@ pub(crate) struct Timeouts {
     pub(crate) retry_backoff: Duration,
 }
 
+impl Timeouts {
+    /// The time in which a silent leader is normally noticed and replaced, and its successor is found.
+    pub(super) fn failover(self) -> Duration {
+        self.fetch + self.election + self.election_backoff_max + self.request
+    }
+}
+
 impl Settings {
     /// Kafka's default options for a quorum with a single voter.
     pub(crate) fn single_voter(node_id: NodeId, directory_id: DirectoryId, dir: PathBuf) -> Self {

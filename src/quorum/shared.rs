@@ -15,6 +15,7 @@ use crate::metadata::image::MetadataImage;
 use crate::os::clock;
 use crate::os::disk::Disk;
 
+use super::contact::ContactHistory;
 use super::fault::Fault;
 use super::metadata_loader::ImagePublisher;
 use super::progress::Observers;
@@ -47,6 +48,7 @@ pub(crate) struct Shared {
     pub(super) observers: Mutex<Observers>,
     /// The high watermark: the offset after the last record known to be committed.
     pub(super) high_watermark: watch::Sender<i64>,
+    pub(super) contact: Mutex<ContactHistory>,
     /// An image that reaches this offset has all records that were committed before this process
     /// started. It is `i64::MAX` until a leader has reported its high watermark.
     pub(super) catch_up_offset: AtomicI64,
@@ -100,6 +102,10 @@ impl Shared {
 
     /// Publishes the leader. A single node without a controller listener has no address.
     pub(super) fn publish_leader(&self, next: LeaderAndEpoch, address: Option<HostAndPort>) {
+        if self.leadership.borrow().leader == Some(self.settings.node_id) {
+            // A leader has contact with itself until it steps down.
+            self.contact.lock().record_contact(clock::now());
+        }
         if self
             .leadership
             .send_if_modified(|now| std::mem::replace(now, next) != next)
@@ -120,9 +126,19 @@ impl Shared {
 
     /// Publishes and stores the offset up to which the committed batches are applied.
     pub(super) fn record_commit(&self, offset: i64) -> Result<(), Fault> {
+        self.contact.lock().record_commit(offset, clock::now());
         self.high_watermark.send_replace(offset);
         let log = self.log.lock();
         self.voter_state.lock().record_commit(offset, &log)
+    }
+
+    /// Records a message of the current leader, with its high watermark if the message has one.
+    pub(super) fn record_leader_contact(&self, high_watermark: Option<i64>) {
+        let (mut contact, now) = (self.contact.lock(), clock::now());
+        contact.record_contact(now);
+        if let Some(offset) = high_watermark {
+            contact.record_commit(offset, now);
+        }
     }
 
     /// Records the high watermark of a leader that has committed a record of its own epoch.

@@ -4,10 +4,12 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{oneshot, watch};
 
+use super::contact::LeaderContact;
 use super::fault::Fault;
 use super::metadata_loader::{ImageUpdates, PublishedImage};
 use super::progress::ReplicaProgress;
@@ -15,6 +17,7 @@ use super::raft::journal::QuorumJournal;
 use super::raft::voter::RunningVoter;
 use super::raft::voter_requests::QueuedRequest;
 use super::rpc::rejection::RejectedRequest;
+use super::settings::Timeouts;
 use super::shared::{LeaderAndEpoch, Shared};
 use super::stats::QuorumCounts;
 use super::storage::control;
@@ -79,6 +82,25 @@ impl QuorumView {
     /// Watches the current leader and leader epoch.
     pub(crate) fn leadership(&self) -> watch::Receiver<LeaderAndEpoch> {
         self.shared.leadership.subscribe()
+    }
+
+    /// Whether this node has a working leader. [`Self::leadership`] of a voter keeps the last leader
+    /// until another one is elected.
+    pub(crate) fn leader_contact(&self) -> LeaderContact {
+        if self.shared.leadership.borrow().leader == Some(self.shared.settings.node_id) {
+            return LeaderContact::Current;
+        }
+        let (contact, election) = (self.shared.contact.lock(), self.timeouts().failover());
+        contact.contact(election, clock::now())
+    }
+
+    /// For how long this node has known of committed records that an image with `end_offset` lacks.
+    pub(crate) fn lag_of(&self, end_offset: i64) -> Duration {
+        self.shared.contact.lock().lag(end_offset, clock::now())
+    }
+
+    pub(crate) fn timeouts(&self) -> Timeouts {
+        self.shared.settings.timeouts
     }
 
     /// Watches the high watermark: the offset after the last committed record.

@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
@@ -18,6 +18,7 @@ use crate::base::{FastMap, LeaderEpoch, NodeId, TopicId, TopicPartition};
 use crate::config::options::Options;
 use crate::log::dirs::LogDirs;
 use crate::log::dirs::log_dir::DeletedDir;
+use crate::log::recovery::RecoveryProgress;
 use crate::metadata::image::MetadataImage;
 use crate::os::clock;
 
@@ -27,6 +28,13 @@ pub(super) struct IsrChangeCounts {
     pub(super) expansions: AtomicU64,
     pub(super) shrinks: AtomicU64,
     pub(super) failures: AtomicU64,
+}
+
+/// How far the startup has loaded the logs.
+pub(crate) struct LoadProgress {
+    pub(crate) open: usize,
+    /// One of the logs whose segments are being recovered.
+    pub(crate) recovering: Option<(TopicPartition, RecoveryProgress)>,
 }
 
 /// All partitions that have a replica on this node.
@@ -50,6 +58,8 @@ pub(crate) struct ReplicaManager {
     pub(super) offline_partitions: RwLock<HashSet<(TopicId, i32)>>,
     /// Whether the startup has loaded all existing logs.
     pub(super) is_loaded: AtomicBool,
+    /// The last progress that the recovery of a log has reported.
+    pub(super) last_recovery: Mutex<Option<(TopicPartition, RecoveryProgress)>>,
     pub(super) cleaner_stats: Mutex<cleaner_stats::CleanerStatsRecorder>,
     pub(super) moves: MoveQueue,
     pub(super) isr_changes: IsrChangeCounts,
@@ -73,6 +83,7 @@ impl ReplicaManager {
             lost_logs: Mutex::default(),
             offline_partitions: RwLock::default(),
             is_loaded: AtomicBool::new(false),
+            last_recovery: Mutex::default(),
             cleaner_stats: Mutex::default(),
             moves: MoveQueue::default(),
             isr_changes: IsrChangeCounts::default(),
@@ -131,6 +142,18 @@ impl ReplicaManager {
 
     pub(crate) fn dirs(&self) -> &LogDirs {
         &self.dirs
+    }
+
+    /// Returns `None` once the startup has loaded all logs.
+    pub(crate) fn load_progress(&self) -> Option<LoadProgress> {
+        if self.is_loaded.load(Ordering::Acquire) {
+            return None;
+        }
+        let last = self.last_recovery.lock().clone();
+        Some(LoadProgress {
+            open: self.dirs.logs().len(),
+            recovering: last.filter(|(name, _)| self.dirs.log(name).is_none()),
+        })
     }
 
     /// Removes a deleted directory from the disk after `log.segment.delete.delay.ms`.

@@ -71,6 +71,7 @@ impl Broker {
             &node.sasl,
             &config.endpoints.inter_broker,
         );
+        node.view.broker_connector.set(brokers.clone());
         let images = node.quorum.image();
         let newest_image = Arc::new(move || images.borrow().image.clone());
         let lag = LagLookup::new(

@@ -109,6 +109,7 @@ impl Node {
             connector,
             local: None,
         };
+        parts.view.controller_route.set(route.clone());
         let mut registered = None;
         if roles.controller {
             let started =
@@ -168,6 +169,7 @@ impl Node {
 
     /// Moves leaderships away, sends pending responses, stops listeners and closes the logs.
     pub(crate) async fn stop(mut self) {
+        self.parts.view.stopping.set(());
         info!("stopping the node");
         if let Some(broker) = &mut self.broker {
             broker.leave(&self.parts).await;

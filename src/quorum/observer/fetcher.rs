@@ -169,6 +169,8 @@ impl Observer {
             };
             self.shared
                 .publish_leader(leadership, advertised.or_else(|| Some(address.clone())));
+            self.shared
+                .record_leader_contact(Some(partition.high_watermark));
             self.store(partition, &mut connection).await?;
             (self.failures, self.has_fetched) = (0, true);
             wait = FETCH_WAIT.min(self.shared.settings.timeouts.request / 2);
@@ -238,6 +240,7 @@ impl Observer {
                     "it does not continue the snapshot",
                 ));
             }
+            self.shared.record_leader_contact(None);
             file.extend_from_slice(&part.unaligned_records);
             if len(&file) >= part.size {
                 break;

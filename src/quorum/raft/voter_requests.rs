@@ -198,6 +198,8 @@ impl VoterRequests<'_> {
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
             self.elections
                 .leader_seen(NodeId(request.vote.leader), connection);
+            let committed = request.committed.end_offset;
+            self.shared.record_leader_contact(Some(committed));
         }
         let leader = self.peers.activity(NodeId(request.vote.leader));
         let response = AppendBatchesResponse {
@@ -369,6 +371,7 @@ impl VoterRequests<'_> {
         }
         self.elections
             .leader_seen(NodeId(vote.leader), connection.clone());
+        self.shared.record_leader_contact(None);
         let mut response = FragmentResponse::default();
         let reassembled = self.fragments.lock().add(fragment);
         match reassembled {

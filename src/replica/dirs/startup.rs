@@ -31,6 +31,7 @@ impl ReplicaManager {
             |name: &TopicPartition| config::partition_config(&self.options, image, &name.topic).log;
         let progress_log = RecoveryProgressLog::new(started);
         let progress = |name: &TopicPartition, progress: RecoveryProgress| {
+            *self.last_recovery.lock() = Some((name.clone(), progress));
             progress_log.log_progress(clock::now(), name, progress);
         };
         let threads = self

@@ -1,17 +1,17 @@
-//! `barnabas health`: whether the node on this machine is in service, for health checks.
+//! Asks a node without an HTTP server whether it is live or ready, with the listeners and the
+//! credentials in its own options.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::Args;
 use kafka_protocol::messages::{BrokerId, DescribeLogDirsRequest, MetadataRequest};
 
-use super::settings::{self, StartArgs, parse_override};
-use crate::client::{ClientError, Connection, Security};
+use crate::client::{ClientError, Connection, Security, api_versions_request};
 use crate::config::listeners::SecurityProtocol;
 use crate::config::{BrokerConfig, Endpoint};
+use crate::http::{Answer, FREE_BYTES_MIN, Question};
 use crate::protocol::error::ErrorCode;
+use crate::protocol::tags;
 use crate::security::sasl::java;
 use crate::security::sasl::login::Login;
 use crate::security::tls::{self, TlsError, failure};
@@ -20,42 +20,28 @@ use crate::server;
 /// The limit for connecting and for each request.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The free space that a log directory needs: a batch of the default `max.message.bytes`.
-const FREE_BYTES_MIN: i64 = 1 << 20;
-
-#[derive(Debug, Args)]
-pub(super) struct HealthArgs {
-    /// The properties file of the node. Without one, KAFKA_* variables and the defaults apply.
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
-    /// An option that the node was started with; can be repeated. All options are then read as by
-    /// `start`.
-    #[arg(long = "override", value_name = "KEY=VALUE", value_parser = parse_override)]
-    overrides: Vec<(String, String)>,
-}
-
 /// Why a node is not in service.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Unhealthy {
-    #[error("{0}")]
-    Config(String),
-    #[error("the node has no listener")]
+enum Unhealthy {
+    #[error("no answer: the node has no listener")]
     NoUsableListener,
-    #[error("cannot connect to the listener {listener} with TLS: {source}")]
+    #[error("no answer: cannot connect to the listener {listener} with TLS: {source}")]
     Tls { listener: String, source: TlsError },
-    #[error(transparent)]
+    #[error("no answer: {0}")]
     NoResponse(#[from] ClientError),
-    #[error("broker {0} is fenced")]
+    #[error("no quorum: the node has no contact with an active controller")]
+    NoQuorum,
+    #[error("fenced: broker {0} is fenced")]
     Fenced(i32),
-    #[error("the log directory {0} has failed")]
+    #[error("disk: the log directory {0} has failed")]
     FailedDirectory(String),
-    #[error("the log directory {0} is full")]
+    #[error("disk: the log directory {0} is full")]
     FullDirectory(String),
 }
 
-/// Why the check of a node that responds has left out its fencing or its log directories.
+/// Why the check of a node that responds has left out some conditions.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Unchecked {
+enum Unchecked {
     #[error("the node responds, but nothing else was checked: {0}")]
     Refused(ClientError),
     #[error("the node responds, but nothing else was checked: its options have no login for {0}")]
@@ -64,27 +50,33 @@ pub(super) enum Unchecked {
         "the log directories were not checked: that needs the permission Describe on the cluster"
     )]
     Denied,
+    #[error("the quorum was not checked: the node runs an earlier release")]
+    EarlierRelease,
 }
 
-/// Succeeds if the broker is in service and all its log directories are writable. A node without a
-/// broker only has to respond, so that controllers can be started one after the other.
-pub(super) async fn check(args: &HealthArgs) -> Result<Option<Unchecked>, Unhealthy> {
-    let config = match &args.config {
-        Some(file) if args.overrides.is_empty() => settings::load_file(file),
-        Some(_) | None => settings::load_config(&StartArgs {
-            config: args.config.clone(),
-            overrides: args.overrides.clone(),
-            ..StartArgs::default()
-        }),
-    };
-    let config = config.map_err(Unhealthy::Config)?;
-    let endpoint = usable_endpoint(&config).ok_or(Unhealthy::NoUsableListener)?;
+/// Answers [`Question::Live`] or [`Question::Ready`].
+pub(super) async fn ask(config: &BrokerConfig, question: Question) -> Answer {
+    match check(config, question == Question::Live).await {
+        Ok(unchecked) => Answer {
+            question,
+            is_yes: true,
+            lines: unchecked.iter().map(ToString::to_string).collect(),
+        },
+        Err(reason) => Answer::unless(question, vec![reason.to_string()]),
+    }
+}
+
+async fn check(
+    config: &BrokerConfig,
+    is_response_enough: bool,
+) -> Result<Option<Unchecked>, Unhealthy> {
+    let endpoint = usable_endpoint(config).ok_or(Unhealthy::NoUsableListener)?;
     let protocol = config.endpoints.protocol(&endpoint.listener);
     let needs_login = protocol.is_some_and(SecurityProtocol::uses_sasl);
     let security = Security {
-        tls: tls_config(&config, &endpoint.listener)?,
-        login: needs_login
-            .then(|| login(&config, &endpoint.listener))
+        tls: tls_config(config, &endpoint.listener)?,
+        login: (needs_login && !is_response_enough)
+            .then(|| login(config, &endpoint.listener))
             .flatten(),
     };
     let host = match endpoint.is_wildcard() {
@@ -93,18 +85,42 @@ pub(super) async fn check(args: &HealthArgs) -> Result<Option<Unchecked>, Unheal
     };
     let address = (host, endpoint.port);
     let opened = Connection::open(address, &security, "barnabas-health", TIMEOUT).await;
-    let mut broker = match opened {
-        // A listener opens only once the node is in service, so a refusal shows that much.
+    let mut node = match opened {
+        // A listener of a broker opens only once it is in service, so a refusal shows that much.
         Err(error) if is_refusal(&error) => return Ok(Some(Unchecked::Refused(error))),
         opened => opened?,
     };
-    if !config.roles.broker {
+    if is_response_enough {
         return Ok(None);
     }
     if needs_login && security.login.is_none() {
         return Ok(Some(Unchecked::NoLogin(endpoint.listener.clone())));
     }
+    let of_quorum = check_quorum(&mut node).await?;
+    match config.roles.broker {
+        true => Ok(check_broker(&mut node, config).await?.or(of_quorum)),
+        false => Ok(of_quorum),
+    }
+}
 
+/// Asks with a field of ApiVersions. DescribeQuorum needs a permission, and without a quorum a broker
+/// holds it for a minute.
+async fn check_quorum(node: &mut Connection) -> Result<Option<Unchecked>, Unhealthy> {
+    let request =
+        api_versions_request().with_unknown_tagged_field(tags::HAS_QUORUM, Default::default());
+    let fields = node.call(&request).await?.unknown_tagged_fields;
+    match fields.get(&tags::HAS_QUORUM).map(|it| &it[..]) {
+        Some([1]) => Ok(None),
+        Some(_) => Err(Unhealthy::NoQuorum),
+        None => Ok(Some(Unchecked::EarlierRelease)),
+    }
+}
+
+/// Succeeds if the broker is not fenced and all its log directories are writable.
+async fn check_broker(
+    broker: &mut Connection,
+    config: &BrokerConfig,
+) -> Result<Option<Unchecked>, Unhealthy> {
     // Metadata lists the brokers in service only.
     let request = MetadataRequest::default().with_topics(Some(Vec::new()));
     let brokers = broker.call(&request).await?.brokers;
@@ -124,7 +140,7 @@ pub(super) async fn check(args: &HealthArgs) -> Result<Option<Unchecked>, Unheal
             return Err(Unhealthy::FailedDirectory(path));
         }
         // A negative number means that the space is unknown.
-        if (0..FREE_BYTES_MIN).contains(&directory.usable_bytes) {
+        if u64::try_from(directory.usable_bytes).is_ok_and(|it| it < FREE_BYTES_MIN) {
             return Err(Unhealthy::FullDirectory(path));
         }
     }
@@ -148,18 +164,15 @@ fn usable_endpoint(config: &BrokerConfig) -> Option<&Endpoint> {
     })
 }
 
-/// The credentials with which this broker logs in at others, if they belong to this listener.
+/// The credentials with which this node logs in at others, if they belong to this listener.
 fn login(config: &BrokerConfig, listener: &str) -> Option<Arc<Login>> {
-    if !config.roles.broker || listener != config.endpoints.inter_broker {
-        return None;
-    }
+    let option = match config.roles.broker {
+        true if listener != config.endpoints.inter_broker => return None,
+        true => "sasl.mechanism.inter.broker.protocol",
+        false => "sasl.mechanism.controller.protocol",
+    };
     let java = java::read_environment(config.system_properties.clone()).ok()?;
-    let login = server::load_login(
-        config,
-        &java,
-        listener,
-        "sasl.mechanism.inter.broker.protocol",
-    );
+    let login = server::load_login(config, &java, listener, option);
     login
         .ok()
         .filter(|it| it.missing_credentials().is_none())

@@ -1,0 +1,67 @@
+//! Asks the HTTP server of a node.
+
+use std::error::Error;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt, Empty, Limited};
+use hyper::Request;
+use hyper::header::{CONNECTION, HOST};
+use hyper_util::rt::TokioIo;
+
+use crate::config::listeners::HttpAddress;
+use crate::http::{ACCEPT_UNAVOIDABLE, Answer, Question};
+use crate::os::net;
+
+/// The time limit of a request, which is below that of the image's health check.
+const TIMEOUT: Duration = Duration::from_secs(4);
+/// The same for the check that waits for other nodes.
+const CAN_STOP_TIMEOUT: Duration = Duration::from_secs(60);
+const RESPONSE_MAX_BYTES: usize = 1 << 20;
+
+type Failure = Box<dyn Error + Send + Sync>;
+
+/// A node that does not respond gets the answer no.
+pub(super) async fn ask(address: &HttpAddress, question: Question, accepts_losses: bool) -> Answer {
+    let mut address = address.clone();
+    let is_unspecified = |ip: IpAddr| ip.is_unspecified();
+    if address.host.is_empty() || address.host.parse().is_ok_and(is_unspecified) {
+        address.host = "localhost".to_owned();
+    }
+    let mut path = question.path().to_owned();
+    if accepts_losses {
+        path += &format!("?{ACCEPT_UNAVOIDABLE}");
+    }
+    let limit = match question {
+        Question::Live | Question::Ready => TIMEOUT,
+        Question::CanStop => CAN_STOP_TIMEOUT,
+    };
+    let cause = match tokio::time::timeout(limit, get(&address, &path)).await {
+        Ok(Ok(body)) => match Answer::parse(question, &String::from_utf8_lossy(&body)) {
+            Some(answer) => return answer,
+            None => "the response is no answer of a node".to_owned(),
+        },
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => format!("the time limit of {} s has passed", limit.as_secs()),
+    };
+    let reason = format!("no answer: http://{address}{path}: {cause}");
+    Answer::unless(question, vec![reason])
+}
+
+/// Returns the body of the response, whatever its status is.
+async fn get(address: &HttpAddress, path: &str) -> Result<Bytes, Failure> {
+    let request = Request::get(path)
+        .header(HOST, address.to_string())
+        .header(CONNECTION, "close")
+        .body(Empty::<Bytes>::new())?;
+    let stream = TokioIo::new(net::connect(&address.host, address.port).await?);
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
+    let body = async move {
+        let body = sender.send_request(request).await?.into_body();
+        Limited::new(body, RESPONSE_MAX_BYTES).collect().await
+    };
+    // A failure of the connection also fails the response.
+    let (body, _) = tokio::join!(body, connection);
+    Ok(body?.to_bytes())
+}

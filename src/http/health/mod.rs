@@ -1,0 +1,18 @@
+//! The health checks. Each runs only when it is requested; docs/health.md has their meaning.
+//!
+//! - `answer`: the questions, and the form of their answers.
+//! - `readiness`: whether this node can do its job.
+//! - `can_stop`: whether this node can be stopped now.
+//! - `voters`: which voters of the quorum are up to date right now.
+//! - `partitions`: what the loss of a broker does to its partitions.
+
+mod answer;
+mod can_stop;
+mod partitions;
+mod readiness;
+mod voters;
+
+pub(crate) use self::answer::{ACCEPT_UNAVOIDABLE, Answer, Question};
+pub(super) use self::can_stop::StopCheck;
+pub(crate) use self::readiness::FREE_BYTES_MIN;
+pub(super) use self::readiness::ReadinessCheck;

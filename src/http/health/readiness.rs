@@ -1,0 +1,175 @@
+//! Whether this node can do its job. The check reads only the state of this node, and so needs no
+//! other node to respond.
+//!
+//! Replicas that catch up and coordinators that load do not count: both are normal work of a ready
+//! broker, and Kubernetes would take its address from the clients of all its other partitions.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+
+use super::answer::{Answer, Question};
+use crate::api::context::BrokerServices;
+use crate::http::view::NodeView;
+use crate::log::dirs::LogDirs;
+use crate::os::tasks;
+use crate::quorum::{LeaderContact, QuorumView};
+use crate::replica::manager::ReplicaManager;
+
+/// The free space that a log directory needs: a batch of the default `max.message.bytes`.
+pub(crate) const FREE_BYTES_MIN: u64 = 1 << 20;
+/// How long the file systems may take to report their free space.
+const DISK_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The state between checks.
+pub(in crate::http) struct ReadinessCheck {
+    /// A disk that hangs holds up one thread, however many checks ask for its space.
+    disk_access: Arc<Semaphore>,
+}
+
+impl ReadinessCheck {
+    pub(in crate::http) fn new() -> Self {
+        Self {
+            disk_access: Arc::new(Semaphore::new(1)),
+        }
+    }
+
+    pub(in crate::http) async fn answer(&self, node: &NodeView) -> Answer {
+        Answer::unless(Question::Ready, self.reasons(node).await)
+    }
+
+    async fn reasons(&self, node: &NodeView) -> Vec<String> {
+        let quorum = match running_quorum(node) {
+            Ok(quorum) => quorum,
+            Err(reason) => return vec![reason],
+        };
+        let of_role = match node.roles.broker {
+            true => broker_state(node, quorum),
+            false => controller_state(node, quorum),
+        };
+        let mut reasons = Vec::from_iter(missing_controller(quorum).into_iter().chain(of_role));
+        if let Some(replicas) = node.replicas.get() {
+            reasons.extend(self.check_directories(replicas.clone()).await);
+        }
+        reasons
+    }
+
+    async fn check_directories(&self, replicas: Arc<ReplicaManager>) -> Vec<String> {
+        let check = async {
+            let permit = self.disk_access.clone().acquire_owned().await;
+            let check = move || {
+                let _permit = permit;
+                unusable_directories(replicas.dirs())
+            };
+            tasks::spawn_blocking(check).await
+        };
+        match tokio::time::timeout(DISK_TIMEOUT, check).await {
+            Ok(Ok(reasons)) => reasons,
+            Ok(Err(_)) | Err(_) => vec!["disk: a log directory does not respond".to_owned()],
+        }
+    }
+}
+
+/// The quorum of a node that has opened its metadata log and is not stopping, or else the reason.
+pub(super) fn running_quorum(node: &NodeView) -> Result<&QuorumView, String> {
+    let reason = match (node.stopping.get(), node.options.get(), node.quorum.get()) {
+        (Some(()), _, _) => "stopping: the node is shutting down",
+        (None, _, Some(quorum)) => return Ok(quorum),
+        (None, Some(_), None) => "starting: the node reads its metadata log",
+        (None, None, None) => "starting: the node opens its data directories",
+    };
+    Err(reason.to_owned())
+}
+
+/// The reason if this node has been without an active controller for longer than a normal election.
+pub(super) fn missing_controller(quorum: &QuorumView) -> Option<String> {
+    let since = match quorum.leader_contact() {
+        LeaderContact::Current => return None,
+        LeaderContact::LostFor(silence) => format!("for {} s", silence.as_secs()),
+        LeaderContact::Never => "since its start".to_owned(),
+    };
+    Some(format!(
+        "no quorum: the node has had no contact with an active controller {since}"
+    ))
+}
+
+fn controller_state(node: &NodeView, quorum: &QuorumView) -> Option<String> {
+    let Some(controller) = node.controller.get() else {
+        return Some("starting: the controller does not listen yet".to_owned());
+    };
+    let applied = controller.applied.borrow().clone();
+    if !quorum.is_caught_up(&applied) {
+        return Some("metadata: the controller has not caught up with the quorum yet".to_owned());
+    }
+    metadata_lag(node, quorum, applied.end_offset)
+}
+
+fn broker_state(node: &NodeView, quorum: &QuorumView) -> Option<String> {
+    let Some(replicas) = node.replicas.get() else {
+        return Some("not registered: the broker waits for a controller to accept it".to_owned());
+    };
+    match node.broker.get() {
+        Some(broker) => running_broker_state(node, quorum, broker),
+        None => recovery(node, quorum, replicas)
+            .or_else(|| Some("fenced: the broker waits until the controller unfences it".into())),
+    }
+}
+
+fn recovery(node: &NodeView, quorum: &QuorumView, replicas: &ReplicaManager) -> Option<String> {
+    let progress = replicas.load_progress()?;
+    let image = quorum.image().borrow().image.clone();
+    let (open, assigned) = (progress.open, image.partitions_on_broker(node.id).count());
+    // The directories may also have logs that the metadata no longer assigns to this broker.
+    let mut reason = format!("recovering: {open} of {} logs are open", assigned.max(open));
+    if let Some((partition, recovered)) = progress.recovering {
+        let (done, total) = (recovered.bytes_done >> 20, recovered.bytes_total >> 20);
+        reason += &format!("; {partition} is at {done} of {total} MiB");
+    }
+    Some(reason)
+}
+
+fn running_broker_state(
+    node: &NodeView,
+    quorum: &QuorumView,
+    broker: &BrokerServices,
+) -> Option<String> {
+    let image = quorum.image().borrow().image.clone();
+    let registration = image.brokers.registration(node.id);
+    match registration.filter(|it| it.epoch == broker.broker_epoch) {
+        None => Some("not registered: the broker was unregistered; restart it".to_owned()),
+        Some(it) if it.fenced => Some("fenced: the controller has fenced the broker".to_owned()),
+        Some(_) => {
+            let end_offset = broker.node.metadata.borrow().end_offset;
+            metadata_lag(node, quorum, end_offset)
+        }
+    }
+}
+
+/// A node may lag behind the metadata log as long as a follower behind any other log.
+fn metadata_lag(node: &NodeView, quorum: &QuorumView, end_offset: i64) -> Option<String> {
+    let lag_max_ms = node.options.get()?.startup_config().replica_lag_time_max_ms;
+    let lag = quorum.lag_of(end_offset);
+    (lag > Duration::from_millis(lag_max_ms.try_into().unwrap_or(0))).then(|| {
+        let seconds = lag.as_secs();
+        format!("metadata: the node has not applied changes that were committed {seconds} s ago")
+    })
+}
+
+/// Blocks on the file systems.
+fn unusable_directories(dirs: &LogDirs) -> Vec<String> {
+    let online = dirs.dirs();
+    let reasons = dirs.paths().iter().filter_map(|path| {
+        let state = match online.iter().find(|dir| dir.path() == path) {
+            None => "has failed".to_owned(),
+            Some(dir) => match dir.space() {
+                Ok(space) if space.usable >= FREE_BYTES_MIN => return None,
+                Ok(_) => "is full".to_owned(),
+                Err(fault) => format!("cannot be read: {fault}"),
+            },
+        };
+        let path = path.display();
+        Some(format!("disk: the log directory {path} {state}"))
+    });
+    reasons.collect()
+}
