@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use protocol_tests::containers::{docker, image_under_test};
+use protocol_tests::containers::{Container, docker, image_under_test};
 use protocol_tests::process::{Output, RunningProgram};
 
 use super::node::{LIMIT, Node};
@@ -65,16 +65,13 @@ fn volumes_at_the_usual_places_keep_the_data_of_a_removed_container() {
         "/var/lib/kafka/data",
         "/tmp/kraft-combined-logs",
     ] {
-        let volume = docker(&["volume", "create"]).expect_success().text();
-        let volume = volume.trim();
-        let mount = format!("--volume={volume}:{place}");
+        let volume = Volume::create();
+        let mount = volume.at(place);
         let options = [mount.as_str(), ADVERTISED, LISTENERS];
         Node::start(image, &options).write_and_read();
         let node = Node::start(image, &options);
         let read = node.kcat(&["-C", "-t", "greetings", "-o", "beginning", "-e"], b"");
         assert_eq!(read, "hello\n", "{place}");
-        drop(node);
-        docker(&["volume", "rm", volume]).expect_success();
     }
 }
 
@@ -107,6 +104,145 @@ fn a_restarted_container_keeps_its_data_and_variables_replace_a_mounted_file() {
     log.wait_for_line(0, second_start, LIMIT);
     let read = node.kcat(&["-C", "-t", "greetings", "-o", "beginning", "-e"], b"");
     assert_eq!(read, "hello\n");
+}
+
+/// A volume of the container engine, which is removed when dropped.
+struct Volume(String);
+
+impl Volume {
+    #[track_caller]
+    fn create() -> Self {
+        let name = docker(&["volume", "create"]).expect_success().text();
+        Self(name.trim().to_owned())
+    }
+
+    fn at(&self, place: &str) -> String {
+        format!("--volume={}:{place}", self.0)
+    }
+}
+
+impl Drop for Volume {
+    fn drop(&mut self) {
+        docker(&["volume", "rm", &self.0]);
+    }
+}
+
+#[test]
+fn arguments_change_neither_the_configuration_nor_the_data_directory() {
+    let Some(image) = image_under_test() else {
+        return;
+    };
+    let directory = tempfile::tempdir().unwrap();
+    fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o755)).unwrap();
+    fs::write(directory.path().join("server.properties"), "node.id=7").unwrap();
+    let file = format!("--volume={}:/mnt/shared/config", directory.path().display());
+    let volume = Volume::create();
+    let data = volume.at("/var/lib/kafka/data");
+    let start = |port: u16, rest: &[&str]| {
+        let port = format!("--publish=127.0.0.1:{{port}}:{port}");
+        Node::run(&[&[&*port, &file, &data, ADVERTISED, LISTENERS], rest].concat())
+    };
+    start(9092, &[image]).write_and_read();
+
+    let moved = "listeners=PLAINTEXT://:9095";
+    let config = "--config=/mnt/shared/config/server.properties";
+    let starts: [(u16, &[&str]); 7] = [
+        (9092, &[image, "start", "--metrics", "0.0.0.0:9404"]),
+        (9092, &[image, "--metrics=:9404"]),
+        (9092, &[image, "start", config, "--metrics=:9404"]),
+        (9092, &["--env=KAFKA_HTTP_ADDRESS=:9404", image]),
+        (
+            9092,
+            &[image, "/etc/kafka/docker/run", "--metrics", ":9404", "A=b"],
+        ),
+        (
+            9092,
+            &[image, "/etc/confluent/docker/run", "--metrics", ":9404"],
+        ),
+        (9095, &["--read-only", image, "start", "--override", moved]),
+    ];
+    for (port, arguments) in starts {
+        let node = start(port, arguments);
+        let listed = node.kcat(&["-L"], b"");
+        let is_same = listed.contains("broker 7 at") && listed.contains("greetings");
+        assert!(is_same, "{arguments:?}: {listed}");
+        node.health().expect_success();
+        // Only a node with the HTTP server answers this question.
+        let check = [
+            "/etc/kafka/docker/health",
+            "can-stop",
+            "--accept-unavoidable",
+        ];
+        let checked = node.container.exec(&check);
+        assert_eq!(checked.status.success(), port == 9092, "{}", checked.stderr);
+    }
+}
+
+#[test]
+fn data_of_an_earlier_start_command_is_never_abandoned_silently() {
+    let Some(image) = image_under_test() else {
+        return;
+    };
+    let volumes = [Volume::create(), Volume::create()];
+    let default = volumes[0].at("/var/lib/barnabas");
+    let usual = volumes[1].at("/var/lib/kafka/data");
+    let options = [&*default, &usual, ADVERTISED, LISTENERS, image];
+    let start = |before: &[&str], after: &[&str]| {
+        Node::run(
+            &[
+                &["--publish=127.0.0.1:{port}:9092"],
+                before,
+                &options,
+                after,
+            ]
+            .concat(),
+        )
+    };
+    let check = |node: Node, has_topic: bool, warning: &str| {
+        assert_eq!(node.kcat(&["-L"], b"").contains("greetings"), has_topic);
+        let log = node.container.log();
+        log.wait_for_line(0, |line| line.contains(warning), LIMIT);
+    };
+    // Earlier releases ran the binary in this way.
+    let chosen = "--env=KAFKA_LOG_DIRS=/var/lib/barnabas/data";
+    start(&[chosen], &["barnabas", "start"]).write_and_read();
+    check(
+        start(&[], &["start"]),
+        true,
+        "/var/lib/kafka/data is ignored",
+    );
+    check(
+        start(&[], &[]),
+        false,
+        "has data that this node does not use",
+    );
+
+    let refused = docker(&[&["run", "--rm"], &options[..2], &[image, "start"]].concat());
+    assert_eq!(refused.status.code(), Some(1));
+    assert!(refused.text().contains("Set KAFKA_LOG_DIRS to the one"));
+    check(start(&[chosen], &["start"]), true, "Kafka Server started");
+}
+
+#[test]
+fn a_first_controller_is_healthy_but_not_ready() {
+    let Some(image) = image_under_test() else {
+        return;
+    };
+    let container = Container::start(&[
+        "--network=none",
+        "--env=KAFKA_PROCESS_ROLES=controller",
+        "--env=KAFKA_NODE_ID=1",
+        "--env=KAFKA_LISTENERS=CONTROLLER://:9093",
+        "--env=KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER",
+        "--env=KAFKA_CONTROLLER_QUORUM_VOTERS=1@127.0.0.1:9093,2@127.0.0.1:9094,3@127.0.0.1:9095",
+        image,
+    ]);
+    container.wait_until_started();
+    container
+        .exec(&["/etc/kafka/docker/health"])
+        .expect_success();
+    let ready = container.exec(&["/etc/kafka/docker/health", "ready"]);
+    assert!(ready.stderr.contains("no quorum"), "{}", ready.stderr);
 }
 
 #[test]
