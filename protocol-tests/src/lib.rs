@@ -18,6 +18,7 @@ pub mod containers;
 pub mod first_message;
 pub mod group_scale;
 pub mod group_steps;
+pub mod health;
 pub mod installation;
 pub mod java;
 pub mod link;

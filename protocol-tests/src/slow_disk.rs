@@ -1,5 +1,9 @@
-//! A disk that does not finish the syncs of some files: strace holds the system calls back.
+//! A disk that does not finish some operations: strace holds the system calls back, or a named pipe
+//! takes the place of a file.
 
+use std::fs;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
@@ -7,20 +11,36 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 
 use crate::Broker;
-use crate::process::RunningProgram;
+use crate::process::{RunningProgram, run};
+use crate::wait::poll;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// The syncs of some files of a broker, which do not finish until they are released. All other
-/// system calls continue.
-pub struct HeldSyncs(RunningProgram);
+/// The syncs of some files of a broker, which do not finish until they are released.
+pub struct HeldSyncs(HeldCalls);
 
 impl HeldSyncs {
     #[track_caller]
     pub fn start(broker: &Broker, files: &[PathBuf]) -> Self {
+        Self(HeldCalls::start(broker, "fsync,fdatasync", files))
+    }
+
+    #[track_caller]
+    pub fn release(self) {
+        self.0.release();
+    }
+}
+
+/// Some system calls of a broker, which do not finish until they are released. All others continue.
+pub struct HeldCalls(RunningProgram);
+
+impl HeldCalls {
+    /// `calls` is a list with commas. Without `files`, the calls are held for every file.
+    #[track_caller]
+    pub fn start(broker: &Broker, calls: &str, files: &[PathBuf]) -> Self {
         let mut command = Command::new("strace");
-        command.args(["-f", "-e", "trace=fsync,fdatasync"]);
-        command.args(["-e", "inject=fsync,fdatasync:delay_enter=600s"]);
+        command.args(["-f", "-e", &format!("trace={calls}")]);
+        command.args(["-e", &format!("inject={calls}:delay_enter=600s")]);
         for file in files {
             assert!(file.exists(), "{} does not exist", file.display());
             command.arg("-P").arg(file);
@@ -36,5 +56,33 @@ impl HeldSyncs {
     pub fn release(self) {
         self.0.signal(Signal::SIGINT);
         self.0.wait_for_exit(LIMIT);
+    }
+}
+
+/// A small file of a stopped broker, whose next reader waits until it is released.
+pub struct HeldFile {
+    path: PathBuf,
+    content: Vec<u8>,
+}
+
+impl HeldFile {
+    #[track_caller]
+    pub fn hold(path: PathBuf) -> Self {
+        let content = fs::read(&path).expect("the file exists");
+        fs::remove_file(&path).unwrap();
+        run("mkfifo", Command::new("mkfifo").arg(&path), b"", LIMIT).expect_success();
+        Self { path, content }
+    }
+
+    /// Waits for the reader. Later readers get the file itself.
+    #[track_caller]
+    pub fn release(self) {
+        let mut options = fs::File::options();
+        options.write(true).custom_flags(nix::libc::O_NONBLOCK);
+        let pipe = poll(LIMIT, || options.open(&self.path).ok());
+        let mut pipe = pipe.expect("the broker opens the file");
+        fs::remove_file(&self.path).unwrap();
+        fs::write(&self.path, &self.content).unwrap();
+        pipe.write_all(&self.content).unwrap();
     }
 }
