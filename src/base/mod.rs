@@ -1,9 +1,10 @@
 //! What all other modules use: ids, deadlines, back-offs, rates, histograms, variable-length
-//! integers, a hash and regular expressions of topic names.
+//! integers, a hash, regular expressions of topic names, and short lists of names for the log.
 //!
 //! This module does no I/O, reads no clock and uses no random numbers, except to seed hash maps.
 
 mod backoff;
+pub(crate) mod examples;
 pub(crate) mod histogram;
 pub(crate) mod ids;
 mod lock_id;

@@ -24,7 +24,6 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
-use tracing::{Level, enabled, error};
 
 use self::settings::StartArgs;
 use self::signals::StopSignals;
@@ -81,7 +80,7 @@ pub(crate) fn run() -> ExitCode {
         Some(Command::Start(start)) => start,
         None => StartArgs::default(),
     };
-    logging::initialize();
+    let _log = logging::initialize();
     let config = match settings::load_config(&start) {
         Ok(config) => config,
         Err(why) => return fail(&why),
@@ -194,11 +193,7 @@ fn print_page(page: &str) -> ExitCode {
 }
 
 fn fail(why: &str) -> ExitCode {
-    let message = format!("Exiting Kafka due to fatal exception: {why}");
-    if !enabled!(Level::ERROR) {
-        return print_failure(&message);
-    }
-    error!("{message}");
+    logging::log_fatal(format_args!("Exiting Kafka due to fatal exception: {why}"));
     ExitCode::FAILURE
 }
 

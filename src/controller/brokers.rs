@@ -189,14 +189,20 @@ impl ControllerState {
                 .iter()
                 .any(|it| existing.directories.contains(it))
         {
-            warn!(broker = %id, "a broker restarted with empty disks; it copies its replicas from their leaders");
+            warn!(
+                broker = id.0,
+                "a broker restarted with empty disks; it copies its replicas from their leaders"
+            );
         }
         if !existing.fenced {
             self.sessions.doubt_all();
         }
         let was_clean = existing.epoch == request.previous_broker_epoch;
         if !was_clean {
-            info!(broker = %id, "a broker restarted after an unclean shutdown");
+            info!(
+                broker = id.0,
+                "a broker restarted after an unclean shutdown"
+            );
         }
         let restarted = BrokerTransition {
             broker_with_unclean_shutdown: (!was_clean).then_some(id),
@@ -277,7 +283,12 @@ impl ControllerState {
         }
         let mut records = Vec::new();
         if current != next {
-            info!(broker = %id, ?current, ?next, "the state of a broker changes");
+            info!(
+                broker = id.0,
+                ?current,
+                ?next,
+                "the state of a broker changes"
+            );
             records = self.enter_state(next, id, request.broker_epoch);
         } else if is_confirmed_now && next == BrokerControlState::Unfenced {
             let waits = |p: &Partition| !p.has_leader() && p.replicas.contains(&id);
@@ -360,7 +371,10 @@ impl ControllerState {
         let Some(broker) = self.image.brokers.registration(id) else {
             return Vec::new();
         };
-        info!(broker = %id, "fencing a broker because its session has expired");
+        info!(
+            broker = id.0,
+            "fencing a broker because its session has expired"
+        );
         self.sessions.doubt_silent(now.instant);
         self.fence_broker(id, broker.epoch)
     }
@@ -374,7 +388,10 @@ impl ControllerState {
         let (id, mut records) = (exited.broker_id, Vec::new());
         let is_current = self.check_broker_epoch(id, exited.broker_epoch).is_ok();
         if is_current && self.sessions.expire_session(id) {
-            info!(broker = %id, "fencing a broker because its process has ended");
+            info!(
+                broker = id.0,
+                "fencing a broker because its process has ended"
+            );
             self.sessions.doubt_all();
             for broker in self.image.alive_brokers() {
                 if exited.responding.contains(&broker.epoch) {

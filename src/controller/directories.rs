@@ -29,7 +29,11 @@ impl ControllerState {
         if lost.is_empty() {
             return Vec::new();
         }
-        warn!(broker = %id, ?lost, "log directories of a broker went offline");
+        warn!(
+            broker = id.0,
+            ?lost,
+            "log directories of a broker went offline"
+        );
         let is_lost = |directory| lost.contains(&directory);
         let mut records = self.leader_and_isr_updates(BrokerTransition::removing(id), |p| {
             p.directory(id).is_some_and(is_lost)

@@ -436,8 +436,8 @@ impl<M: Hosted> Shards<M> {
             if shard.is_some_and(|it| Some(it.epoch) != epoch) {
                 shards.remove(&(topic.id, index));
                 if epoch.is_none() {
-                    let topic = M::TOPIC;
-                    info!(topic, index, "this node no longer coordinates a partition");
+                    let partition = format_args!("{}-{index}", M::TOPIC);
+                    info!(%partition, "this node no longer coordinates a partition");
                 }
             }
         }
@@ -495,8 +495,8 @@ async fn load_machine<M: Hosted>(
     });
     match work.await {
         Ok(Ok((machine, loaded))) => {
-            let took = clock::now().duration_since(loaded.since);
-            info!(partition = %name, records = loaded.records, ?took, "loaded {content}");
+            let duration_ms = clock::now().duration_since(loaded.since).as_millis();
+            info!(partition = %name, records = loaded.records, duration_ms, "loaded {content}");
             Some(machine)
         }
         Ok(Err(fault)) => {

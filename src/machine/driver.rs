@@ -102,7 +102,7 @@ where
             () = stop.stopped() => {}
             lost = run_task(driver, queue, idle_slot) => {
                 if lost.is_err() {
-                    tracing::info!(name, "stopping a state machine: another node leads its log");
+                    tracing::debug!(name, "stopping a state machine: another node leads its log");
                 }
             }
         }

@@ -132,7 +132,7 @@ impl ReplicaManager {
             },
         };
         let role = LeaderAndIsr::from_registration(registration, topic_config.isr_limits);
-        debug!(partition = %partition.name, leader = %role.leader, epoch = %role.leader_epoch, "applying leader and ISR");
+        debug!(partition = %partition.name, leader = role.leader.0, epoch = role.leader_epoch.0, "applying leader and ISR");
         if let Err(fault) = partition.set_leader_and_isr(role, &image.brokers) {
             self.background.report_fault(&partition.name, &fault);
         }

@@ -27,7 +27,10 @@ pub(super) fn new_authorizer(config: &BrokerConfig) -> Result<Option<Arc<Authori
     if class == STANDARD_AUTHORIZER {
         let users = users.collect::<Result<_, _>>();
         let users = users.map_err(|error| Fault::Option(format!("super.users: {error}")))?;
-        info!(super_users = ?config.super_users(), allows_everyone, "ACLs are enforced");
+        info!(
+            super_users = config.super_users().join(";"),
+            allows_everyone, "ACLs are enforced"
+        );
         let mut authorizer = Authorizer::new(users, allows_everyone);
         // Kafka's voters must be super users. Clusters of earlier releases run without that, and
         // must still elect a leader. None of them has SASL, with which the rule is Kafka's.

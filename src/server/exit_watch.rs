@@ -166,7 +166,7 @@ impl Watcher {
                 }
                 Err(cause) if !is_logged && clock::now() > failing_since + NOTICE_DELAY => {
                     info!(
-                        broker = %broker.id, %cause,
+                        broker = broker.id.0, %cause,
                         "this controller cannot detect the exit of a broker before its session ends"
                     );
                     is_logged = true;

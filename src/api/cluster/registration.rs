@@ -69,7 +69,7 @@ pub(in crate::api) async fn register_broker(
         && ![ErrorCode::NotController, ErrorCode::StaleBrokerEpoch].contains(&refusal.code)
     {
         let (listener, peer) = (&ctx.session.listener, ctx.session.peer);
-        warn!(%listener, %peer, broker = %broker_id, %refusal, "the registration of a broker is refused");
+        warn!(%listener, %peer, broker = broker_id.0, %refusal, "the registration of a broker is refused");
     }
     Ok(BrokerRegistrationResponse::default()
         .with_broker_epoch(epoch?)

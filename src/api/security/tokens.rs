@@ -316,7 +316,7 @@ fn log_refusal(ctx: &NodeContext, cause: &str) {
     static LIMIT: LazyLock<LogLimit> = LazyLock::new(LogLimit::default);
     if let Some(line) = LIMIT.admit() {
         info!(
-            principal = ?ctx.session.principal.to_string(),
+            principal = ctx.session.principal.to_string(),
             listener = %ctx.session.listener,
             peer = %ctx.session.peer,
             cause,

@@ -116,7 +116,7 @@ impl Observer {
                         self.denial
                             .log(controller, "the metadata log cannot be fetched");
                     } else if self.failures.is_multiple_of(FAILURES_PER_WARNING) {
-                        warn!(controller = %address, "cannot fetch the metadata log: {interruption}");
+                        warn!(%address, "cannot fetch the metadata log: {interruption}");
                     }
                     self.failures += 1;
                     let backoff = self.shared.settings.timeouts.retry_backoff;

@@ -263,8 +263,8 @@ impl Fetcher {
             self.backoff.next_delay(self.config.backoff_max),
         );
         match has_become_lasting(&self.backoff) {
-            true => warn!(%leader, %cause, "cannot fetch from a leader, retrying"),
-            false => debug!(%leader, %cause, "a request to a leader failed"),
+            true => warn!(leader = leader.0, %cause, "cannot fetch from a leader, retrying"),
+            false => debug!(leader = leader.0, %cause, "a request to a leader failed"),
         }
         self.pause(delay).await;
     }
@@ -372,8 +372,10 @@ impl Fetcher {
         let Err(cause) = result else { return };
         let (partition, leader) = (&it.partition.name, self.id.leader);
         match it.state.fail(self.config.backoff_max, clock::now()) {
-            true => warn!(%partition, %leader, %cause, "cannot replicate a partition, retrying"),
-            false => debug!(%partition, %leader, %cause, "a fetch of a partition failed"),
+            true => {
+                warn!(%partition, leader = leader.0, %cause, "cannot replicate a partition, retrying")
+            }
+            false => debug!(%partition, leader = leader.0, %cause, "a fetch of a partition failed"),
         }
     }
 }

@@ -85,7 +85,10 @@ impl Fetchers {
         });
         for (key, partitions) in followed {
             let Some(id) = fetcher_id(key, listener, image) else {
-                error!(leader = %key.0, listener, "cannot fetch from a leader that lacks the inter-broker listener");
+                error!(
+                    leader = key.0.0,
+                    listener, "cannot fetch from a leader that lacks the inter-broker listener"
+                );
                 continue;
             };
             let (sender, receiver) = watch::channel(assignment(partitions));

@@ -1,0 +1,76 @@
+//! The first few names of a list of any length, for a line of the log.
+
+use std::fmt::{self, Display};
+
+/// The number of names that are kept.
+const NAMES_MAX: usize = 5;
+/// The longest topic name with a partition fits.
+const NAME_BYTES_MAX: usize = 260;
+
+/// Counts names and keeps the first ones. The text is `a, b, c, d, e and 995 more`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Examples {
+    names: Vec<String>,
+    count: usize,
+}
+
+impl Examples {
+    pub(crate) fn add(&mut self, name: impl Display) {
+        self.count += 1;
+        if self.names.len() == NAMES_MAX {
+            return;
+        }
+        let name = name.to_string();
+        self.names.push(match name.len() > NAME_BYTES_MAX {
+            true => format!("{}...", &name[..name.floor_char_boundary(NAME_BYTES_MAX)]),
+            false => name,
+        });
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.count
+    }
+
+    /// The text, unless there are no names. As a field of a log line, `None` prints nothing.
+    pub(crate) fn text(&self) -> Option<String> {
+        (self.count > 0).then(|| self.to_string())
+    }
+}
+
+impl<T: Display> FromIterator<T> for Examples {
+    fn from_iter<I: IntoIterator<Item = T>>(names: I) -> Self {
+        let mut examples = Self::default();
+        names.into_iter().for_each(|name| examples.add(name));
+        examples
+    }
+}
+
+impl Display for Examples {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.names.join(", "))?;
+        match self.count - self.names.len() {
+            0 => Ok(()),
+            more => write!(f, " and {more} more"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_first_names_are_kept() {
+        assert_eq!(Examples::default().text(), None);
+        assert_eq!(Examples::from_iter(1..=5).to_string(), "1, 2, 3, 4, 5");
+        let many = Examples::from_iter(1..=1000);
+        assert_eq!(many.to_string(), "1, 2, 3, 4, 5 and 995 more");
+        assert_eq!(many.count(), 1000);
+    }
+
+    #[test]
+    fn a_long_name_does_not_hide_the_next_one() {
+        let text = Examples::from_iter(["€".repeat(10_000).as_str(), "next"]).to_string();
+        assert_eq!(text, format!("{}..., next", "€".repeat(86)));
+    }
+}

@@ -1,0 +1,119 @@
+//! Writes the lines of the log, and the summaries of omitted lines when they are due.
+
+use std::io::{self, Write};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tracing::{Event, Level, Subscriber};
+use tracing_subscriber::Layer;
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
+use tracing_subscriber::layer::Context;
+
+use super::line::{Format, Line};
+use super::summaries::{Summaries, subject_of};
+use crate::os::clock;
+
+/// Writes the log of a node to standard output.
+#[derive(Clone)]
+pub(super) struct NodeOutput(Arc<Shared>);
+
+struct Shared {
+    format: Format,
+    /// Whether a logger has the level debug, at which none of its lines is omitted.
+    has_debug_level: Box<dyn Fn(&str) -> bool + Send + Sync>,
+    pending: Mutex<Pending>,
+}
+
+#[derive(Default)]
+struct Pending {
+    summaries: Summaries,
+    /// Whether a thread waits for the next summary. The thread ends with the last one.
+    has_thread: bool,
+}
+
+/// Writes the log of a command-line tool to standard error.
+pub(super) struct ToolOutput;
+
+impl NodeOutput {
+    pub(super) fn new(
+        format: Format,
+        has_debug_level: impl Fn(&str) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        Self(Arc::new(Shared {
+            format,
+            has_debug_level: Box::new(has_debug_level),
+            pending: Mutex::default(),
+        }))
+    }
+
+    /// Writes the summaries that are not due yet.
+    pub(super) fn flush(&self) {
+        let mut pending = self.0.pending.lock();
+        self.write_all(&pending.summaries.take_all(clock::now()));
+    }
+
+    /// Returns whether a line is written, after the summaries that precede it.
+    fn admit(&self, line: &Line) -> bool {
+        if line.level > Level::INFO
+            || subject_of(line).is_none()
+            || (self.0.has_debug_level)(line.logger)
+        {
+            return true;
+        }
+        let (mut pending, now) = (self.0.pending.lock(), clock::now());
+        self.write_all(&pending.summaries.take_due(now));
+        let is_written = pending.summaries.admit(line, now);
+        if !is_written && !pending.has_thread {
+            // The log exists before the async runtime and after it. Without a thread, a later line
+            // or the end of the process writes the summary.
+            let (this, thread) = (self.clone(), std::thread::Builder::new());
+            let thread = thread.name("log-summaries".to_owned());
+            pending.has_thread = thread.spawn(move || this.write_summaries()).is_ok();
+        }
+        is_written
+    }
+
+    fn write_summaries(&self) {
+        loop {
+            let (mut pending, now) = (self.0.pending.lock(), clock::now());
+            self.write_all(&pending.summaries.take_due(now));
+            let Some(due) = pending.summaries.next_due() else {
+                pending.has_thread = false;
+                return;
+            };
+            drop(pending);
+            clock::block_thread(due - now);
+        }
+    }
+
+    fn write_all(&self, lines: &[Line]) {
+        for line in lines {
+            write_line(io::stdout(), line, self.0.format);
+        }
+    }
+}
+
+impl<S: Subscriber> Layer<S> for NodeOutput {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        let line = Line::of_event(event);
+        if self.admit(&line) {
+            self.write_all(&[line]);
+        }
+    }
+}
+
+impl<S: Subscriber> Layer<S> for ToolOutput {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        write_line(io::stderr(), &Line::of_event(event), Format::Text);
+    }
+}
+
+/// Writes a line with the current time in one call, so that the lines of threads do not mix.
+pub(super) fn write_line(mut stream: impl Write, line: &Line, format: Format) {
+    let mut time = String::new();
+    // Writing to a string does not fail.
+    let _ = SystemTime.format_time(&mut Writer::new(&mut time));
+    // Writing fails if the reader has closed the pipe.
+    let _ = stream.write_all(line.render(format, &time).as_bytes());
+}

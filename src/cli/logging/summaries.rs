@@ -1,0 +1,133 @@
+//! Replaces a flood of lines about single partitions, topics, groups or files with a summary.
+//!
+//! A line is about such a subject if it has one of the fields in [`SUBJECTS`]. Of the lines with one
+//! message, the first ones of a period are written. The others are counted, and one line at the end of
+//! the period has their number and a few names.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use tracing::Level;
+
+use super::line::{Line, Value};
+use crate::base::examples::Examples;
+
+const PERIOD: Duration = Duration::from_secs(5);
+
+/// The fields that name a subject, and how many lines of a period are written. Each group has a reason
+/// of its own to rebalance, whereas many partitions change for one reason.
+const SUBJECTS: [(&str, usize); 6] = [
+    ("partition", 10),
+    ("topic", 10),
+    ("transactional_id", 10),
+    ("group", 50),
+    ("file", 10),
+    // The text of a fault has the path of its file.
+    ("fault", 10),
+];
+
+/// The current period of each kind of line.
+#[derive(Debug, Default)]
+pub(super) struct Summaries(BTreeMap<(Level, &'static str, String), Period>);
+
+#[derive(Debug)]
+struct Period {
+    end: Instant,
+    written: usize,
+    omitted: Examples,
+}
+
+/// The subject of a line, and the number of such lines that a period admits.
+pub(super) fn subject_of(line: &Line) -> Option<(&str, usize)> {
+    SUBJECTS.iter().find_map(|(subject, lines_max)| {
+        let (_, value) = line.fields.iter().find(|(name, _)| name == subject)?;
+        Some((value.as_str(), *lines_max))
+    })
+}
+
+impl Summaries {
+    /// Returns whether a line is written. The periods that have ended must have been taken.
+    pub(super) fn admit(&mut self, line: &Line, now: Instant) -> bool {
+        let Some((subject, lines_max)) = subject_of(line) else {
+            return true;
+        };
+        let kind = (line.level, line.logger, line.message.clone());
+        let period = self.0.entry(kind).or_insert_with(|| Period {
+            end: now + PERIOD,
+            written: 0,
+            omitted: Examples::default(),
+        });
+        let is_written = period.written < lines_max;
+        match is_written {
+            true => period.written += 1,
+            false => period.omitted.add(subject),
+        }
+        is_written
+    }
+
+    /// The time at which the next summary is due, if a line was omitted.
+    pub(super) fn next_due(&self) -> Option<Instant> {
+        let with_summary = self.0.values().filter(|it| it.omitted.count() > 0);
+        with_summary.map(|period| period.end).min()
+    }
+
+    /// Removes the periods that have ended, and returns their summaries.
+    pub(super) fn take_due(&mut self, now: Instant) -> Vec<Line> {
+        let ended = self.0.extract_if(.., |_, period| period.end <= now);
+        let ended = ended.filter(|(_, period)| period.omitted.count() > 0);
+        let summaries = ended.map(|((level, logger, message), Period { omitted, .. })| Line {
+            fields: vec![
+                ("omitted", Value::Literal(omitted.count().to_string())),
+                ("names", Value::String(omitted.to_string())),
+            ],
+            ..Line::new(level, logger, format_args!("summary: {message}"))
+        });
+        summaries.collect()
+    }
+
+    /// Ends all periods early, and returns their summaries.
+    pub(super) fn take_all(&mut self, now: Instant) -> Vec<Line> {
+        self.take_due(now + PERIOD)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::logging::line::Format;
+    use crate::os::clock;
+
+    fn line(message: &str, field: &'static str, index: usize) -> Line {
+        Line {
+            fields: vec![(field, Value::Formatted(format!("t-{index}")))],
+            ..Line::new(Level::INFO, "a", message)
+        }
+    }
+
+    #[test]
+    fn ten_thousand_partitions_give_ten_lines_and_a_summary() {
+        let (mut summaries, now) = (Summaries::default(), clock::now());
+        let moved = |index| line("moved", "partition", index);
+        let written = (0..10_000).filter(|index| summaries.admit(&moved(*index), now));
+        assert_eq!(written.count(), 10);
+        assert!(summaries.admit(&line("another message", "partition", 0), now));
+        assert_eq!(summaries.next_due(), Some(now + PERIOD));
+        assert_eq!(summaries.take_due(now + PERIOD / 2), []);
+
+        let due = summaries.take_due(now + PERIOD);
+        let due: Vec<_> = due.iter().map(|it| it.render(Format::Text, "T")).collect();
+        let names = "t-10, t-11, t-12, t-13, t-14 and 9985 more";
+        let expected = format!("[T] INFO summary: moved omitted=9990 names=\"{names}\" (a)\n");
+        assert_eq!(due, [expected]);
+        assert!(summaries.0.is_empty(), "nothing is kept of an ended period");
+        assert!(summaries.admit(&moved(0), now + PERIOD));
+    }
+
+    #[test]
+    fn few_lines_and_lines_without_a_subject_need_no_timer() {
+        let (mut summaries, now) = (Summaries::default(), clock::now());
+        assert!((0..1000).all(|index| summaries.admit(&line("closed", "peer", index), now)));
+        assert!((0..50).all(|index| summaries.admit(&line("begins", "group", index), now)));
+        assert_eq!(summaries.next_due(), None);
+    }
+}
