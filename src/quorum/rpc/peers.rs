@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-use super::rejection::RejectedRequest;
+use super::rejection::{RejectedRequest, STOPPING};
 use super::wire::RequestHeader;
 use crate::base::{NodeId, Uuid};
 use crate::os::clock;
@@ -240,8 +240,10 @@ impl Peers {
         }
         drop(activities);
         match error.map(ToString::to_string) {
-            // The voters of a new cluster pass through this state.
-            Some(reason) if reason == RejectedRequest::Passive.to_string() => {
+            // The voters of a new cluster and of a rolling restart pass through these states.
+            Some(reason)
+                if reason == RejectedRequest::Passive.to_string() || reason == STOPPING =>
+            {
                 info!("requests to {} fail: {reason}", self.describe(voter));
             }
             Some(reason) => warn!("requests to {} fail: {reason}", self.describe(voter)),

@@ -60,18 +60,28 @@ pub(crate) enum RejectedRequest {
     Fault(#[from] Fault),
 }
 
+/// The response of a voter whose node is stopping.
+pub(super) const STOPPING: &str = "the receiver is stopping";
+
 const WAY_OUT: &str = "`barnabas quorum describe` compares the copies, and `barnabas quorum rebuild` continues with one";
 
 impl RejectedRequest {
     /// The text of the response. Faults name local files, which belong in the log of this node.
     pub(crate) fn message_for_sender(&self) -> String {
-        if matches!(self, Self::Fault(Fault::Ended)) {
-            "the receiver is stopping".to_owned()
+        if self.is_due_to_stop() {
+            STOPPING.to_owned()
+        } else if matches!(self, Self::Fault(Fault::NotVoter)) {
+            "the receiver is not among the voters".to_owned()
         } else if matches!(self, Self::Fault(_)) {
             "the receiver cannot store the request; its log has the cause".to_owned()
         } else {
             self.to_string()
         }
+    }
+
+    /// openraft fails a request only after it has stopped: with the node, or after a logged fault.
+    fn is_due_to_stop(&self) -> bool {
+        matches!(self, Self::Fault(Fault::Ended | Fault::Consensus { .. }))
     }
 }
 
@@ -82,7 +92,7 @@ pub(crate) struct RejectionLog(VecDeque<(Instant, IpAddr, String)>);
 impl RejectionLog {
     pub(crate) fn log(&mut self, peer: SocketAddr, rejection: &RejectedRequest) {
         // The elections of a passive voter log its state themselves.
-        if matches!(rejection, RejectedRequest::Passive) {
+        if matches!(rejection, RejectedRequest::Passive) || rejection.is_due_to_stop() {
             return;
         }
         let (now, reason) = (clock::now(), rejection.to_string());
@@ -94,5 +104,21 @@ impl RejectionLog {
         warn!(%peer, %reason, "the request of a controller is refused");
         self.0.truncate(REMEMBERED_MAX - 1);
         self.0.push_front((now, peer.ip(), reason));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stopping_voter_refers_to_no_log_line() {
+        let source = "raft stopped".into();
+        for fault in [Fault::Ended, Fault::Consensus { source }] {
+            let (rejection, mut log) = (RejectedRequest::Fault(fault), RejectionLog::default());
+            assert_eq!(rejection.message_for_sender(), STOPPING);
+            log.log(([127, 0, 0, 1], 1).into(), &rejection);
+            assert!(log.0.is_empty());
+        }
     }
 }
