@@ -315,7 +315,7 @@ async fn start_controller(quorum: &Quorum) -> ActiveController {
         Default::default(),
         machine,
         journal,
-        |effect, _: &_| match effect {},
+        |_, _: &_| {},
     );
     ActiveController::new(watch::channel(Some(handle)).1)
 }

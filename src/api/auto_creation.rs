@@ -13,6 +13,7 @@ use super::text::topic_name;
 use crate::config::{BrokerConfig, Membership};
 use crate::metadata::names;
 use crate::protocol::error::ErrorCode;
+use crate::security::audit::Change;
 
 /// The longest time in milliseconds that the request of a client waits for the creation.
 const TIMEOUT_MS: u16 = 3000;
@@ -54,7 +55,11 @@ async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
                 .topics
         }
     };
-    for created in results.iter().filter(|result| result.error_code == 0) {
+    let created = results.iter().filter(|result| result.error_code == 0);
+    let change = |name| Change::new("caused the automatic creation of a topic", name);
+    ctx.requester()
+        .log(created.clone().map(|topic| change(topic.name.as_str())));
+    for created in created {
         let topic = created.name.as_str();
         if let Some(option) = reduced_option(&options.config, is_single, topic) {
             warn!(

@@ -24,6 +24,7 @@ use crate::protocol::error::{ErrorCode, Refusal};
 use crate::quorum::{PublishedImage, QuorumView};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
+use crate::security::audit::Requester;
 use crate::security::authorizer::Authorizer;
 use crate::security::quota::clients::ClientRates;
 use crate::security::session::Session;
@@ -127,6 +128,11 @@ impl From<RequestContext> for NodeContext {
 impl NodeContext {
     pub(crate) fn image(&self) -> &MetadataImage {
         &self.metadata.image
+    }
+
+    /// The client of this request, for the log of administrative changes.
+    pub(super) fn requester(&self) -> Requester {
+        Requester::new(&self.session, self.client_id.as_deref(), self.api_name)
     }
 
     /// The addresses of all alive brokers, on the listener that the client uses.

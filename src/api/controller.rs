@@ -8,11 +8,13 @@ use tokio::sync::watch;
 
 use super::context::{NodeContext, NodeServices, wait_until_applied};
 use crate::controller::Controller;
+use crate::controller::requests::Audited;
 use crate::machine::handle::{Handle, SendError};
 use crate::machine::request::Request;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::quorum::PublishedImage;
 use crate::security::acl::Operation;
+use crate::security::audit::Requester;
 
 /// The services of a controller, whether it is active or not.
 pub(crate) struct ControllerServices {
@@ -65,12 +67,21 @@ impl ControllerContext {
         }
     }
 
-    /// Executes the request of a client. A client of this node can read the changes afterwards.
+    /// Executes the request of a client, and logs its changes. A client of this node can read them
+    /// afterwards.
     pub(super) async fn send_to_controller<T, A>(&self, request: A) -> Result<T, Refusal>
     where
         A: Request<Controller, Response = Result<T, Refusal>>,
     {
-        let reply = match self.controller.active.send(request).await {
+        let reply = match self.origin {
+            // A node requests only its internal topics, and logs the client that has caused them.
+            RequestOrigin::ThisNode => self.controller.active.send(request).await,
+            RequestOrigin::Connection | RequestOrigin::Forwarded { .. } => {
+                let active = &self.controller.active;
+                active.send_audited(self.requester(), request).await
+            }
+        };
+        let reply = match reply {
             Err(refusal) if refusal.code == ErrorCode::NotController => Err(self.not_controller()),
             reply => reply,
         }?;
@@ -127,6 +138,18 @@ impl ActiveController {
             SendError::Refused(code) => Refusal::from_code(code),
         })?;
         A::extract_response(response)
+            .unwrap_or(Err(Refusal::from_code(ErrorCode::UnknownServerError)))
+    }
+
+    /// The same for the request of a client. The controller logs the changes once they are
+    /// committed, even if the client no longer waits.
+    async fn send_audited<T, A>(&self, requester: Requester, request: A) -> Result<T, Refusal>
+    where
+        A: Request<Controller, Response = Result<T, Refusal>>,
+    {
+        let request = Box::new(request.into_event());
+        let response = self.send(Audited { requester, request }).await?;
+        A::extract_response(*response)
             .unwrap_or(Err(Refusal::from_code(ErrorCode::UnknownServerError)))
     }
 

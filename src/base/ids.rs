@@ -36,6 +36,14 @@ macro_rules! display_as_field {
 
 display_as_field!(NodeId, LeaderEpoch, TopicId, DirectoryId);
 
+impl NodeId {
+    /// Formats ids as Kafka's tools do: `1,2,3`.
+    pub(crate) fn list(ids: &[Self]) -> String {
+        let ids: Vec<String> = ids.iter().map(Self::to_string).collect();
+        ids.join(",")
+    }
+}
+
 /// A 16-byte id, printed as 22 characters of URL-safe base64 (org.apache.kafka.common.Uuid).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub(crate) struct Uuid(pub(crate) [u8; 16]);

@@ -26,8 +26,10 @@
 //! - `producer_ids`: blocks of producer ids.
 //! - `scram`: the SCRAM credentials of users.
 //! - `tokens`: delegation tokens.
+//! - `audit`: describes the changes that clients request, for the log.
 
 mod acls;
+pub(crate) mod audit;
 mod brokers;
 #[cfg(test)]
 mod brokers_test;
@@ -66,12 +68,12 @@ mod topics;
 #[cfg(test)]
 mod topics_test;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Instant;
 
 use tracing::error;
 
+use self::audit::{AuditEntry, PartitionChanges};
 use self::decision::{ControllerResult, Decision};
 use self::requests::{Answer, Event};
 use self::sessions::Deadline;
@@ -155,6 +157,10 @@ impl Controller {
             }
             Event::AssignReplicas(e) => answer(state.assign_replicas(&e), Answer::AssignReplicas),
             Event::WriteRecords(e) => answer(Decision::new(e.records, ()), Answer::WriteRecords),
+            Event::Audited(e) => {
+                let (records, answer) = self.decide(now, *e.request);
+                (records, Answer::Audited(Ok(Box::new(answer))))
+            }
         }
     }
 }
@@ -174,12 +180,22 @@ impl Machine for Controller {
     type Event = Event;
     type Record = Record;
     type Response = Answer;
-    type Effect = Infallible;
+    type Effect = AuditEntry;
 
     fn handle(&mut self, now: Now, request_id: RequestId, event: Event) -> Outcome<Self> {
+        let mut audited = None;
+        if let Event::Audited(it) = &event {
+            audited = Some((it.requester.clone(), PartitionChanges::of(&it.request)));
+        }
         let (records, answer) = self.decide(now, event);
+        let records = self.state.limit_to_metadata_version(records);
+        let entry = audited.map(|(requester, meaning)| AuditEntry {
+            requester,
+            changes: self.state.describe(&records, meaning),
+        });
         Outcome {
-            records: self.state.limit_to_metadata_version(records),
+            records,
+            effects: Vec::from_iter(entry),
             responses: vec![(request_id, answer)],
             ..Outcome::default()
         }
@@ -190,6 +206,9 @@ impl Machine for Controller {
             && level.name == KRAFT_VERSION
         {
             self.state.kraft_version = level.feature_level;
+        }
+        if let Record::PartitionChange(change) = record {
+            self.state.warn_of_unclean_election(change);
         }
         self.state
             .last_replicas

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::base::NodeId;
 use crate::machine::Now;
 use crate::metadata::image::topics::{LeaderRecovery, Partition, Topic};
-use crate::metadata::record::{NO_LEADER_CHANGE, Record};
+use crate::metadata::record::{NO_LEADER_CHANGE, PartitionChangeRecord, Record};
 use crate::protocol::error::{ErrorCode, Refusal};
 
 use super::decision::{ControllerResult, Decision};
@@ -210,6 +210,29 @@ impl ControllerState {
             info!(?election, partitions = records.len(), "elected leaders");
         }
         records
+    }
+
+    /// Logs a change that is not replayed yet if it elects a replica that may lack committed records.
+    /// The only replica of a partition is elected in this way after each crash, and is left out.
+    pub(super) fn warn_of_unclean_election(&self, change: &PartitionChangeRecord) {
+        let (leader, index) = (change.leader, change.partition_id);
+        let Some(topic) = self.image.topics.topic_by_id(change.topic_id) else {
+            return;
+        };
+        let Some(before) = topic.partitions.get(&index) else {
+            return;
+        };
+        let is_unclean = change.leader_recovery_state == LeaderRecovery::Recovering.code()
+            || (before.recovery == LeaderRecovery::Recovering
+                && !before.isr.contains(&leader)
+                && !before.elr.contains(&leader));
+        if is_unclean && before.replicas.len() > 1 && before.replicas.contains(&leader) {
+            warn!(
+                partition = %format_args!("{}-{index}", topic.name),
+                leader = leader.0,
+                "unclean election: records that the new leader lacks are lost"
+            );
+        }
     }
 
     /// Schedules the next run of a periodic election: immediately if this run reached its limit.

@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tracing::info;
-
 use super::decision::{ControllerResult, Decision};
 use super::requests::{AlterClientQuotas, QuotaAlteration};
 use super::state::ControllerState;
@@ -36,11 +34,7 @@ impl ControllerState {
             };
             reply.insert(entity.clone(), result.map(|new| records.extend(new)));
         }
-        let decision = Decision::new(records, reply)?.without_records_if(request.validate_only);
-        for record in &decision.records {
-            info!(?record, "changing a quota");
-        }
-        Ok(decision)
+        Ok(Decision::new(records, reply)?.without_records_if(request.validate_only))
     }
 
     fn quota_records(&self, alteration: &QuotaAlteration) -> Result<Vec<Record>, Refusal> {

@@ -15,6 +15,7 @@ use crate::metadata::record::{Endpoint, FeatureRange, Record};
 use crate::protocol::codec::SecretBytes;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::acl::{Acl, AclFilter};
+use crate::security::audit::Requester;
 use crate::security::principal::Principal;
 use crate::security::quota::mutations::MutationQuota;
 
@@ -43,6 +44,14 @@ define_requests! {
     AlterReassignments -> Result<PartitionResultsByName<Result<(), Refusal>>, Refusal>;
     AssignReplicas -> Result<Vec<(DirectoryId, PartitionResultsById<ErrorCode>)>, Refusal>;
     WriteRecords -> Result<(), Refusal>;
+    Audited -> Result<Box<Answer>, Refusal>;
+}
+
+/// The request of a client, whose changes are logged with that client.
+#[derive(Clone, Debug)]
+pub(crate) struct Audited {
+    pub(crate) requester: Requester,
+    pub(crate) request: Box<Event>,
 }
 
 /// The results for single partitions, grouped by topic name, in the order of the request.

@@ -4,8 +4,6 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use tracing::info;
-
 use crate::base::{LeaderEpoch, NodeId, PartitionEpoch, TopicId};
 use crate::machine::Now;
 use crate::metadata::image::configs::{DynamicOptions, Resource};
@@ -103,7 +101,6 @@ impl ControllerState {
             replication_factor: i16::try_from(first).unwrap_or(i16::MAX),
             configs,
         };
-        info!(topic = %topic.name, id = %topic_id, partitions = partitions.len(), "creating topic");
         records.push(Record::Topic(TopicRecord {
             name: topic.name.as_str().into(),
             topic_id,
@@ -323,7 +320,6 @@ impl ControllerState {
                 request.quota.take(now.instant, partitions)
             };
             if result.is_ok() {
-                info!(topic = name, id = %topic_id, "deleting topic");
                 records.push(Record::RemoveTopic(RemoveTopicRecord { topic_id }));
             }
             let topic_id = Some(topic_id);

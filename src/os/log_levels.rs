@@ -50,6 +50,11 @@ pub(crate) fn inherited_level(module: &str) -> LogLevel {
     )
 }
 
+/// The level of a module in the initial filter.
+pub(crate) fn initial_level(module: &str) -> LogLevel {
+    nearest_level(&parse_levels(&STATE.lock().initial_filter, None), module)
+}
+
 /// Sets levels at run time, for all modules and for single ones. A module with `None` gets its
 /// inherited level, even if another level is set for its parent module.
 pub(crate) fn set_levels<'a>(

@@ -5,6 +5,7 @@
 //! - `client_traffic`: the counters that the sessions of one client share.
 //! - `acl`: ACLs, and what they grant.
 //! - `authorizer`: decides whether a client may do something.
+//! - `audit`: logs administrative changes with their principal.
 //! - `quota`: decides how long a client is throttled.
 //! - `sasl`: logins, on both sides.
 //! - `scram`: the credentials of SCRAM.
@@ -14,6 +15,7 @@
 //! - `fuzz`: tests only: the loop and the mutations of fuzz tests.
 
 pub(crate) mod acl;
+pub(crate) mod audit;
 pub(crate) mod authorizer;
 pub(crate) mod client_traffic;
 pub(crate) mod config_providers;

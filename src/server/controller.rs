@@ -13,6 +13,7 @@ use crate::api::controller::{ActiveController, ControllerServices};
 use crate::api::{ApiDispatcher, LocalDispatcher};
 use crate::base::NodeId;
 use crate::controller::Controller;
+use crate::controller::audit::AuditEntry;
 use crate::controller::requests::{Event, WriteRecords};
 use crate::controller::state::ControllerSettings;
 use crate::machine::driver::{self, Limits};
@@ -127,14 +128,14 @@ where
         settings.clone(),
         now,
     );
-    let no_effects = |effect: <Controller as Machine>::Effect, _: &_| match effect {};
+    let log_changes = |entry: AuditEntry, _: &_| entry.log();
     driver::spawn(
         tasks,
         "controller",
         Limits::default(),
         machine,
         journal,
-        no_effects,
+        log_changes,
     )
 }
 

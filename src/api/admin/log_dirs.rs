@@ -28,6 +28,7 @@ use crate::log::dirs::log_dir::LogDir;
 use crate::os::tasks;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::acl::{Operation, Resource};
+use crate::security::audit::Change;
 
 impl Refuse for DescribeLogDirsRequest {
     type Response = DescribeLogDirsResponse;
@@ -175,9 +176,14 @@ pub(in crate::api) async fn alter(
 ) -> Result<Reply<AlterReplicaLogDirsResponse>, Refusal> {
     ctx.authorize(Operation::Alter, Resource::Cluster)?;
     let moves = requested_moves(&request);
-    let replicas = ctx.broker.replicas.clone();
+    let (replicas, requester) = (ctx.broker.replicas.clone(), ctx.requester());
     let work = tasks::spawn_blocking(move || {
-        let altered = replicas.alter_replica_log_dirs(&moves).into_iter();
+        let altered = replicas.alter_replica_log_dirs(&moves);
+        let accepted = moves.iter().zip(&altered).filter(|(_, it)| it.is_ok());
+        requester.log(accepted.map(|((partition, dir), _)| {
+            Change::new("chose the log directory of a replica", partition).with_new(Some(dir))
+        }));
+        let altered = altered.into_iter();
         let codes =
             altered.map(|altered| altered.map_or_else(dir_move_error, |()| ErrorCode::None));
         let partitions = moves.into_iter().map(|(partition, _)| partition);

@@ -18,6 +18,7 @@ use crate::config::describe::{ConfigEntry, ConfigSource};
 use crate::config::value::ConfigType;
 use crate::os::log_levels::{self, LogLevel};
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::audit::{self, Change};
 
 /// The name of the root logger, the parent of all others.
 const ROOT: &str = "root";
@@ -145,7 +146,9 @@ impl LoggerLevels {
         let levels = modules
             .into_iter()
             .map(|module| (module, self.level_of_module(module)));
-        log_levels::set_levels(root, levels);
+        // A client must not be able to turn off the lines about its own changes.
+        let audit_level = root.max(Some(log_levels::initial_level(audit::LOGGER)));
+        log_levels::set_levels(root, levels.chain([(audit::LOGGER, audit_level)]));
     }
 }
 
@@ -196,10 +199,15 @@ pub(super) fn alter<'a>(
         .collect::<Result<Vec<_>, _>>()?;
     if !validate_only {
         let mut loggers = LOGGER_LEVELS.lock();
+        let mut logged = Vec::new();
         for (logger, level) in changes {
+            let old = loggers.level_name(logger);
             loggers.set(logger, level);
+            let change = Change::new("set the level of a logger", logger).with_old(Some(old));
+            logged.push(change.with_new(Some(loggers.level_name(logger))));
         }
         loggers.apply_levels();
+        ctx.requester().log(logged);
     }
     Ok(())
 }

@@ -27,6 +27,7 @@ use crate::protocol::error::{ErrorCode, Refusal};
 use crate::replica::partition::Partition;
 use crate::replica::partition::commit;
 use crate::security::acl::{self, Operation};
+use crate::security::audit::Change;
 
 impl Refuse for DeleteRecordsRequest {
     type Response = DeleteRecordsResponse;
@@ -61,19 +62,20 @@ pub(in crate::api) async fn delete(
     let timeout_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
     let deadline = clock::now() + Duration::from_millis(timeout_ms);
     // All deletions start before the first wait for followers.
-    let mut started = Vec::with_capacity(wanted.len());
+    let (mut started, mut changes) = (Vec::with_capacity(wanted.len()), Vec::new());
     for (topic, offsets) in wanted {
         let mut partitions = Vec::with_capacity(offsets.len());
         let allowed = ctx.authorize(Operation::Delete, acl::Resource::Topic(topic));
         for (index, offset) in offsets {
             let result = match allowed {
-                Ok(()) => delete_records_before(&ctx, topic, index, offset).await,
+                Ok(()) => delete_records_before(&ctx, topic, index, offset, &mut changes).await,
                 Err(code) => Err(code),
             };
             partitions.push((index, result));
         }
         started.push((topic, partitions));
     }
+    ctx.requester().log(changes);
     let mut response = DeleteRecordsResponse::default();
     for (topic, deletions) in started {
         let mut partitions = Vec::with_capacity(deletions.len());
@@ -99,6 +101,7 @@ async fn delete_records_before(
     topic: &str,
     index: i32,
     offset: i64,
+    changes: &mut Vec<Change>,
 ) -> Result<(Arc<Partition>, i64), ErrorCode> {
     let partition = match ctx.hosted_partition(topic, index) {
         Err(ErrorCode::UnknownTopicOrPartition) => return Err(ErrorCode::UnknownTopicOrPartition),
@@ -113,10 +116,15 @@ async fn delete_records_before(
     if cleanup.compact && !cleanup.delete {
         return Err(ErrorCode::PolicyViolation);
     }
+    let old_start = partition.offsets().log_start_offset;
     let offset = partition
         .delete_records(offset)
         .await
         .map_err(partition_error)?;
+    if offset > old_start {
+        let change = Change::new("deleted records", &partition.name).with_key("log start offset");
+        changes.push(change.with_old(Some(old_start)).with_new(Some(offset)));
+    }
     Ok((partition, offset))
 }
 

@@ -42,6 +42,7 @@ use crate::coordinator::group::requests::{
 };
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::acl::{Operation, Resource};
+use crate::security::audit::Change;
 
 /// Copies a name and its data out of a request, so that the request's buffer can be freed.
 fn copy_pair(name: &StrBytes, data: &Bytes) -> (Arc<str>, Bytes) {
@@ -212,6 +213,13 @@ pub(in crate::api) async fn leave(
     };
     let group = group_request.group.clone();
     let left = ctx.broker.groups.send(&group, group_request).await?;
+    // A member that leaves by itself sends its member id.
+    let removed = members.iter().zip(&left);
+    let removed = removed.filter(|(member, left)| member.member_id.is_empty() && left.is_ok());
+    ctx.requester().log(removed.map(|(member, _)| {
+        let instance = member.group_instance_id.as_deref().unwrap_or_default();
+        Change::new("removed a static member", &group).with_key(instance)
+    }));
     let code = |left: &Result<(), ErrorCode>| left.err().map_or(0, ErrorCode::code);
     if !has_many {
         let code = left.first().map_or(0, code);
@@ -354,6 +362,10 @@ pub(in crate::api) async fn delete(
     let refused = refused.map(|(group, code)| deletion_result(group, Err(code)));
     let delete = |groups| DeleteGroups { groups };
     let deleted = ctx.send_to_groups(&groups, delete).await;
+    let changes = groups.iter().zip(&deleted);
+    let changes = changes.filter(|(_, result)| matches!(result, Ok(Ok(()))));
+    ctx.requester()
+        .log(changes.map(|(group, _)| Change::new("deleted a group", group.as_str())));
     let deleted = groups.into_iter().zip(deleted);
     let deleted = deleted.map(|(group, result)| deletion_result(group, result.and_then(|it| it)));
     Ok(DeleteGroupsResponse::default()

@@ -39,6 +39,7 @@ use crate::coordinator::group::requests::{
 };
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::acl::{Operation, Resource};
+use crate::security::audit::Change;
 
 /// The value of a retention time that the request does not set.
 const NOT_GIVEN: i64 = -1;
@@ -436,7 +437,13 @@ pub(in crate::api) async fn delete(
             .with_name(topic.name.clone())
             .with_partitions(partitions.collect())
     });
-    Ok(OffsetDeleteResponse::default()
-        .with_topics(topics.collect())
-        .into())
+    let topics: Vec<_> = topics.collect();
+    ctx.requester().log(topics.iter().flat_map(|topic| {
+        let deleted = topic.partitions.iter().filter(|it| it.error_code == 0);
+        deleted.map(|it| {
+            let partition = format!("{}-{}", topic.name.as_str(), it.partition_index);
+            Change::new("deleted an offset of a group", &group).with_key(partition)
+        })
+    }));
+    Ok(OffsetDeleteResponse::default().with_topics(topics).into())
 }

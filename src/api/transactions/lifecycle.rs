@@ -35,6 +35,7 @@ use crate::metadata::names::{GROUP_METADATA_TOPIC, is_internal_topic};
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::tags;
 use crate::security::acl::{Operation, Resource};
+use crate::security::audit::Change;
 
 /// The most transactions or markers of one request that wait for their commit at the same time.
 const CONCURRENT_MAX: usize = 256;
@@ -272,11 +273,41 @@ pub(in crate::api) async fn write_markers(
         .shutdown
         .until_stopped(writes.buffered(CONCURRENT_MAX).collect::<Vec<_>>())
         .await;
-    Ok(markers_response(
-        &request,
-        results.ok_or(ErrorCode::NotLeaderOrFollower)?.into_iter(),
-    )
-    .into())
+    let results = results.ok_or(ErrorCode::NotLeaderOrFollower)?;
+    if !is_from_coordinator(&ctx) {
+        ctx.requester().log(written_markers(&request, &results));
+    }
+    Ok(markers_response(&request, results.into_iter()).into())
+}
+
+/// Coordinators and `kafka-transactions.sh abort` send the same request. Only the listener and the
+/// client id distinguish them.
+fn is_from_coordinator(ctx: &RequestContext) -> bool {
+    let client_id = ctx.client_id.as_deref().unwrap_or_default();
+    *ctx.session.listener == ctx.node.options.startup_config().endpoints.inter_broker
+        && client_id.ends_with("-txn-marker-sender")
+}
+
+/// The markers of a request that were written; `results` are in the order of the request.
+fn written_markers(
+    request: &WriteTxnMarkersRequest,
+    results: &[Result<(), ErrorCode>],
+) -> Vec<Change> {
+    let (mut results, mut changes) = (results.iter(), Vec::new());
+    for marker in &request.markers {
+        let action = match marker.transaction_result {
+            true => "committed a transaction",
+            false => "aborted a transaction",
+        };
+        let producer = format!("producer {}", marker.producer_id.0);
+        for topic in &marker.topics {
+            let indexes = topic.partition_indexes.iter().zip(&mut results);
+            changes.extend(indexes.filter(|(_, it)| it.is_ok()).map(|(index, _)| {
+                Change::new(action, format!("{}-{index}", topic.name.as_str())).with_key(&producer)
+            }));
+        }
+    }
+    changes
 }
 
 /// `results` are those of all partitions, in the order of the request.

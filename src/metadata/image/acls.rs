@@ -18,8 +18,9 @@ pub(crate) fn acl_record(id: Uuid, acl: Acl) -> Record {
     })
 }
 
-pub(super) fn add_acl(acls: &mut AclIndex, record: &AccessControlEntryRecord) {
-    let acl = Acl {
+/// The ACL that a record creates.
+pub(crate) fn acl_of(record: &AccessControlEntryRecord) -> Acl {
+    Acl {
         resource_type: ResourceType(record.resource_type),
         resource_name: record.resource_name.clone(),
         pattern_type: PatternType(record.pattern_type),
@@ -27,8 +28,11 @@ pub(super) fn add_acl(acls: &mut AclIndex, record: &AccessControlEntryRecord) {
         host: record.host.clone(),
         operation: OperationCode(record.operation),
         permission: Permission(record.permission_type),
-    };
-    acls.insert(record.id, acl);
+    }
+}
+
+pub(super) fn add_acl(acls: &mut AclIndex, record: &AccessControlEntryRecord) {
+    acls.insert(record.id, acl_of(record));
 }
 
 pub(super) fn append_records(acls: &AclIndex, out: &mut Vec<Record>) {

@@ -127,6 +127,10 @@ impl AclIndex {
         self.version = next_version();
     }
 
+    pub(crate) fn get(&self, id: Uuid) -> Option<&Acl> {
+        self.by_id.get(&id).map(|entry| &entry.acl)
+    }
+
     /// All ACLs with their ids, in arbitrary order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Uuid, &Acl)> {
         self.by_id.values().map(|entry| (entry.id, &entry.acl))

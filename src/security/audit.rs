@@ -1,0 +1,120 @@
+//! The lines of the log about administrative changes, each with the client that has requested it.
+//!
+//! The active controller derives the changes of the metadata from its records. Brokers add the
+//! changes that they execute themselves.
+
+use std::fmt::Display;
+use std::net::IpAddr;
+
+use tracing::{Level, event, info};
+
+use super::session::Session;
+use crate::base::examples::Examples;
+
+/// The logger of all administrative changes.
+pub(crate) const LOGGER: &str = "barnabas::audit";
+
+/// A request with more changes of one kind gets a summary.
+const LINES_MAX: usize = 50;
+
+/// The client and the API of a request. A forwarded request has those of the original client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Requester {
+    principal: String,
+    address: IpAddr,
+    client_id: Option<String>,
+    api: &'static str,
+}
+
+/// One thing that a request has changed. No field may contain a secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Change {
+    /// The message of the line, such as `deleted a topic`.
+    action: &'static str,
+    resource: String,
+    /// The part of the resource that has changed, such as an option.
+    key: Option<String>,
+    old: Option<String>,
+    new: Option<String>,
+}
+
+impl Requester {
+    pub(crate) fn new(session: &Session, client_id: Option<&str>, api: &'static str) -> Self {
+        Self {
+            principal: session.principal.to_string(),
+            address: session.peer.ip().to_canonical(),
+            client_id: client_id.map(str::to_owned),
+            api,
+        }
+    }
+
+    /// Logs the changes of one request, after they have taken effect.
+    pub(crate) fn log(&self, changes: impl IntoIterator<Item = Change>) {
+        let (principal, client_id) = (self.principal.as_str(), self.client_id.as_deref());
+        let (address, api) = (self.address, self.api);
+        let mut changes: Vec<Change> = changes.into_iter().collect();
+        changes.sort_by_key(|change| change.action);
+        for alike in changes.chunk_by(|change, next| change.action == next.action) {
+            let action = alike[0].action;
+            macro_rules! log_each {
+                ($level:expr) => {
+                    for Change { resource, key, old, new, .. } in alike {
+                        event!(
+                            target: LOGGER, $level,
+                            resource, key, old, new, principal, %address, client_id, api,
+                            "{action}"
+                        );
+                    }
+                };
+            }
+            if alike.len() <= LINES_MAX {
+                log_each!(Level::INFO);
+                continue;
+            }
+            log_each!(Level::DEBUG);
+            let names: Examples = alike.iter().map(Change::name).collect();
+            info!(
+                target: LOGGER,
+                changes = alike.len(), names = names.text(), principal, %address, client_id, api,
+                "summary: {action}"
+            );
+        }
+    }
+}
+
+impl Change {
+    pub(crate) fn new(action: &'static str, resource: impl Display) -> Self {
+        Self {
+            action,
+            resource: resource.to_string(),
+            key: None,
+            old: None,
+            new: None,
+        }
+    }
+
+    pub(crate) fn with_key(self, key: impl Display) -> Self {
+        let key = Some(key.to_string());
+        Self { key, ..self }
+    }
+
+    /// Adds the value before the change, if there was one.
+    pub(crate) fn with_old(self, old: Option<impl Display>) -> Self {
+        let old = old.map(|value| value.to_string());
+        Self { old, ..self }
+    }
+
+    /// Adds the value after the change, if there is one.
+    pub(crate) fn with_new(self, new: Option<impl Display>) -> Self {
+        let new = new.map(|value| value.to_string());
+        Self { new, ..self }
+    }
+
+    /// The change in a summary.
+    fn name(&self) -> String {
+        match &self.key {
+            Some(key) => format!("{} ({key})", self.resource),
+            None => self.resource.clone(),
+        }
+    }
+}
