@@ -87,6 +87,7 @@ pub(in crate::api) async fn join(
         requires_known_member_id: version >= 4,
         supports_skipping_assignment: version >= 9,
         visible_topics: ctx.visible_topics(),
+        reason: request.reason.as_ref().map(to_arc_str),
     };
     Ok(Reply::PendingInOrder(Box::pin(async move {
         let group = group_request.group.clone();
@@ -206,6 +207,7 @@ pub(in crate::api) async fn leave(
     let leaving = members.iter().map(|it| LeavingMember {
         member: to_arc_str(&it.member_id),
         instance: it.group_instance_id.as_ref().map(to_arc_str),
+        reason: it.reason.as_ref().map(to_arc_str),
     });
     let group_request = LeaveGroup {
         group: to_arc_str(&request.group_id),

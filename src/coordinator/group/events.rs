@@ -8,6 +8,7 @@ use super::machine::{
 };
 use super::records::GroupRecord;
 use super::requests::{Answer, DeleteTopicOffsets, Event};
+use super::state::rebalance::Reason;
 use crate::machine::{Machine, Now, Outcome, RequestId};
 
 impl Machine for GroupMachine {
@@ -60,8 +61,12 @@ impl Machine for GroupMachine {
             expired.extend(self.take_due_member_deadlines(group, now.instant));
             let members = expired.iter().filter_map(Deadline::member);
             let members: Vec<_> = members.map(|(_, member)| member.clone()).collect();
-            tracing::info!(%group, ?members, "removing members that missed a deadline");
+            let causes = expired.iter().zip(&members);
+            let causes =
+                causes.map(|(missed, member)| self.cause(group, member, reason_of(missed)));
+            let causes = causes.collect();
             self.fence(&mut ctx, group, &members);
+            self.log_causes_once_appended(&mut ctx, group, causes);
         } else {
             self.expire(&mut ctx, deadline);
         }
@@ -191,5 +196,18 @@ impl GroupMachine {
             | GroupRecord::ConsumerGroupCurrentMemberAssignment(..)
             | GroupRecord::ConsumerGroupRegularExpression(..) => self.replay_consumer(record),
         }
+    }
+}
+
+/// The reason for the removal of a member of a consumer group that has missed a deadline.
+fn reason_of(missed: &Deadline) -> Reason {
+    if matches!(missed, Deadline::Revocation(..)) {
+        Reason::DidNotRevoke
+    } else if matches!(missed, Deadline::MemberJoin(..)) {
+        Reason::DidNotRejoin
+    } else if matches!(missed, Deadline::MemberSync(..)) {
+        Reason::DidNotSync
+    } else {
+        Reason::SessionExpired
     }
 }

@@ -9,6 +9,7 @@ use super::requests::{Answer, JoinResult, UnresolvedPatterns};
 use super::state::consumer::RefreshState;
 use super::state::group::Group;
 use super::state::offsets::Offsets;
+use super::state::rebalance::Rebalance;
 use crate::base::timers::Timers;
 use crate::base::{FastMap, TopicId, Uuid};
 use crate::config::options::Options;
@@ -47,6 +48,8 @@ pub(crate) struct GroupMachine {
     pub(super) timers: Timers<Deadline>,
     /// How far each consumer group has checked the cluster metadata.
     pub(super) refresh_states: FastMap<Arc<str>, RefreshState>,
+    /// The rebalances that are logged as begun.
+    pub(super) rebalances: BTreeMap<Arc<str>, Rebalance>,
     pub(super) settings: Arc<Settings>,
     /// Whether the log is still being loaded. Its records then replace the groups in memory.
     pub(super) is_loading: bool,
@@ -156,6 +159,7 @@ impl GroupMachine {
             offsets: Offsets::default(),
             timers: Timers::default(),
             refresh_states: FastMap::default(),
+            rebalances: BTreeMap::new(),
             settings,
             is_loading: true,
             unremoved_topics: Vec::new(),

@@ -10,6 +10,7 @@
 //! - `modern`: the parts of consumer groups that other types of groups have in Kafka too.
 //! - `offsets`: commits, fetches, deletes and expires offsets.
 //! - `describe`: lists, describes and deletes groups.
+//! - `rebalance_log`: logs each rebalance with its reason and duration.
 //! - `scenario`: runs the state machine in tests.
 //!
 //! Offsets and group records are durable. Waiting requests and a generation without an assignment
@@ -26,6 +27,7 @@ pub(crate) mod modern;
 mod offsets;
 #[cfg(test)]
 mod offsets_test;
+mod rebalance_log;
 pub(crate) mod records;
 #[cfg(test)]
 mod refusal_test;

@@ -41,6 +41,21 @@ impl ReplayableMachine for GroupMachine {
     type DurableState = Vec<String>;
 
     fn durable_state(&self) -> Vec<String> {
+        for id in self.rebalances.keys() {
+            let is_rebalancing = self.groups.get(id).is_some_and(Group::is_rebalancing);
+            assert!(
+                is_rebalancing,
+                "the end of the rebalance of {id} is not logged"
+            );
+        }
+        for (id, group) in &self.groups {
+            let is_classic = matches!(group, Group::Classic(_));
+            let is_unlogged = group.is_rebalancing() && !self.rebalances.contains_key(id);
+            assert!(
+                !(is_classic && is_unlogged),
+                "the rebalance of {id} is not logged"
+            );
+        }
         let groups = self.groups.iter().filter_map(|(id, group)| match group {
             // A group that only gave out member ids has no record.
             Group::Classic(group) if group.has_no_record => None,
@@ -186,6 +201,7 @@ pub(super) fn join_group_request(member: &str, options: &JoinOptions) -> JoinGro
             .collect(),
         requires_known_member_id: options.version >= 4,
         supports_skipping_assignment: options.version >= 9,
+        reason: None,
         visible_topics: TopicFilter::default(),
     }
 }
@@ -362,6 +378,7 @@ impl GroupScenario {
         let leaving = members.iter().map(|(member, instance)| LeavingMember {
             member: arc(member),
             instance: instance.map(arc),
+            reason: None,
         });
         self.requests(LeaveGroup {
             group: self.group.clone(),

@@ -8,10 +8,12 @@ use bytes::Bytes;
 
 use super::rebalance::join_result;
 use crate::coordinator::group::machine::{Deadline, EventContext, GroupMachine};
+use crate::coordinator::group::rebalance_log::log_static_replacement;
 use crate::coordinator::group::records::{GroupMetadataValue, KEY_STRING_BYTES_MAX};
 use crate::coordinator::group::requests::{Answer, JoinGroup, LeaveGroup, LeavingMember};
 use crate::coordinator::group::state::classic::{ClassicGroup, ClassicGroupState, Member};
 use crate::coordinator::group::state::group::Group;
+use crate::coordinator::group::state::rebalance::{Cause, Reason};
 use crate::machine::RequestId;
 use crate::protocol::error::ErrorCode;
 
@@ -49,7 +51,9 @@ impl GroupMachine {
             return;
         };
         if !accepts_joining_member(group, &req.member, max) {
-            group.remove(&req.member);
+            if group.remove(&req.member).is_some() {
+                self.log_member_cause(ctx, &req.group, &req.member, Reason::GroupTooLarge);
+            }
             self.timers
                 .cancel(&Deadline::Session(req.group.clone(), req.member));
             ctx.refuse_join(request_id, ErrorCode::GroupMaxSizeReached, "");
@@ -154,7 +158,15 @@ impl GroupMachine {
             }
         };
         if rejoins {
+            let is_cause = has_changed || group.state != ClassicGroupState::PreparingRebalance;
             update_joining_member(group, ctx, &id, request_id, req.clone());
+            if is_cause {
+                let reason = match has_changed {
+                    true => Reason::SubscriptionChanged,
+                    false => Reason::LeaderRejoined,
+                };
+                self.log_join(ctx, &req.group, &id, reason, req.reason.as_ref());
+            }
             self.rebalance_or_complete(ctx, &req.group);
         } else {
             // The member may have missed its first join response.
@@ -215,6 +227,7 @@ impl GroupMachine {
         };
         group.has_no_record = false;
         group.add(id.clone(), member, &req.protocol_type);
+        self.log_join(ctx, &req.group, &id, Reason::Joined, req.reason.as_ref());
         // The client does not know its member id yet, so it can neither send heartbeats nor leave.
         self.start_session(ctx, &req.group, &id, NEW_MEMBER_JOIN_TIMEOUT_MS);
         self.extend_initial_delay(ctx, &req.group);
@@ -270,10 +283,25 @@ impl GroupMachine {
                 .timers
                 .cancel(&Deadline::Session(req.group.clone(), old));
             machine.start_session(ctx, &req.group, &id, req.session_timeout_ms);
-            if !stays {
-                machine.rebalance_or_complete(ctx, &req.group);
+            if stays {
+                return log_static_replacement(&req.group, &id);
             }
+            let reason = Reason::StaticMemberReplaced;
+            machine.log_join(ctx, &req.group, &id, reason, req.reason.as_ref());
+            machine.rebalance_or_complete(ctx, &req.group);
         });
+    }
+
+    fn log_join(
+        &mut self,
+        ctx: &EventContext,
+        id: &Arc<str>,
+        member: &Arc<str>,
+        reason: Reason,
+        client_reason: Option<&Arc<str>>,
+    ) {
+        let cause = self.cause(id, member, reason);
+        self.log_cause(ctx, id, &cause.with_client_reason(client_reason));
     }
 }
 
@@ -314,6 +342,11 @@ impl GroupMachine {
             }
             leaving.member.clone()
         };
+        // An id that was only given out makes a stable group rebalance too.
+        if group.state != ClassicGroupState::Empty {
+            let cause = self.cause_of_leave(id, &member, leaving);
+            self.log_cause(ctx, id, &cause);
+        }
         self.remove(ctx, id, &member);
         Ok(())
     }
@@ -372,6 +405,9 @@ impl GroupMachine {
         });
         if is_waiting || !(is_pending || group.members.contains_key(member)) {
             return;
+        }
+        if !is_pending {
+            self.log_member_cause(ctx, id, member, Reason::SessionExpired);
         }
         self.remove(ctx, id, member);
         if is_pending {
@@ -441,6 +477,7 @@ impl GroupMachine {
             self.start_session(ctx, &id, &member, ms);
         }
         for id in too_large {
+            self.log_cause(ctx, &id, &Cause::new(Reason::GroupTooLarge));
             self.prepare_rebalance(ctx, &id);
         }
     }

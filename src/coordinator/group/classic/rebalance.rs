@@ -17,6 +17,7 @@ use crate::coordinator::group::requests::{Answer, Heartbeat, JoinResult, SyncGro
 use crate::coordinator::group::state::classic::{
     ClassicGroup, ClassicGroupState, InitialRebalance,
 };
+use crate::coordinator::group::state::rebalance::{Cause, Reason};
 use crate::machine::RequestId;
 use crate::protocol::error::ErrorCode;
 
@@ -189,8 +190,10 @@ impl GroupMachine {
             ctx.write(group.record(|_, _| Bytes::new()));
         }
         for member in late {
+            self.log_member_cause(ctx, id, &member, Reason::DidNotRejoin);
             self.timers.cancel(&Deadline::Session(id.clone(), member));
         }
+        self.log_end_of_rebalance(ctx, id);
         if is_stuck {
             // Only absent static members are left, and they stay until their sessions expire.
             self.schedule(ctx, Deadline::Join(id.clone()), timeout_ms);
@@ -263,6 +266,7 @@ impl GroupMachine {
             group.add_waiting_sync(&mut ctx.outcome.responses, request_id, &req.member);
             let released = fail_waiting_syncs(group, ctx, ErrorCode::UnknownServerError);
             self.restart_sessions(ctx, &req.group, released);
+            self.log_cause(ctx, &req.group, &Cause::new(Reason::AssignmentTooLarge));
             self.prepare_rebalance(ctx, &req.group);
             return;
         }
@@ -325,6 +329,7 @@ impl GroupMachine {
             }
         }
         self.restart_sessions(ctx, id, sessions);
+        self.log_end_of_rebalance(ctx, id);
         if all_synced {
             self.timers.cancel(&Deadline::Sync(id.clone()));
         }
@@ -347,10 +352,11 @@ impl GroupMachine {
             return;
         }
         let late = std::mem::take(&mut group.pending_sync_members);
-        for member in &late {
-            group.remove(member);
-        }
         for member in late {
+            self.log_member_cause(ctx, id, &member, Reason::DidNotSync);
+            if let Some(group) = self.classic(id) {
+                group.remove(&member);
+            }
             self.timers.cancel(&Deadline::Session(id.clone(), member));
         }
         self.prepare_rebalance(ctx, id);

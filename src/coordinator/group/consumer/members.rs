@@ -21,6 +21,7 @@ use crate::coordinator::group::state::consumer::{
     ConsumerGroup, LEAVE_GROUP_EPOCH, LEAVE_GROUP_STATIC_EPOCH, Member, MemberState, RefreshState,
 };
 use crate::coordinator::group::state::group::Group;
+use crate::coordinator::group::state::rebalance::{Cause, Reason};
 use crate::protocol::error::{ErrorCode, Refusal};
 
 impl GroupMachine {
@@ -64,6 +65,7 @@ impl GroupMachine {
         self.check_size(&step.records)?;
         let result = step.result.clone();
         ctx.write_all(std::mem::take(&mut step.records));
+        self.log_member_update(ctx, &req.group, &result.member, None);
         let replaced = match self.groups.get(&req.group) {
             Some(Group::Classic(classic)) => Some(classic.clone()),
             Some(Group::Consumer(_)) | None => None,
@@ -196,9 +198,20 @@ impl GroupMachine {
             away.pending_revocation.clear();
             ctx.write(away.assignment_record(&req.group));
             let revocation = Deadline::Revocation(req.group.clone(), member.id.clone());
-            self.once_appended(ctx, move |machine, _| machine.timers.cancel(&revocation));
+            let (group, member) = (req.group.clone(), member.id.clone());
+            self.once_appended(ctx, move |machine, _| {
+                machine.timers.cancel(&revocation);
+                let (group, member) = (&*group, &*member);
+                tracing::info!(
+                    group,
+                    member,
+                    "a static member has left and keeps its assignment"
+                );
+            });
         } else {
+            let cause = self.cause(&req.group, &member.id, Reason::Left);
             self.fence(ctx, &req.group, std::slice::from_ref(&member.id));
+            self.log_causes_once_appended(ctx, &req.group, vec![cause]);
         }
         Ok(ConsumerHeartbeatResult {
             member: member.id.clone(),
@@ -362,7 +375,9 @@ impl GroupMachine {
             tracing::warn!(group = %req.group, %refusal, "resolved topics do not fit a record");
             return;
         }
+        let cause = (draft.group.epoch != group.epoch).then(|| Cause::new(Reason::TopicsChanged));
         ctx.write_all(draft.records);
+        self.log_causes_once_appended(ctx, &req.group, Vec::from_iter(cause));
         self.after_append(ctx, move |machine, _, appended| {
             if appended.is_err()
                 && let Some(known) = machine.refresh_states.get_mut(&req.group)

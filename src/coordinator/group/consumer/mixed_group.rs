@@ -15,6 +15,7 @@ use crate::coordinator::group::requests::{
 };
 use crate::coordinator::group::state::classic::share_a_protocol;
 use crate::coordinator::group::state::consumer::{ConsumerGroup, Member, MemberState};
+use crate::coordinator::group::state::rebalance::Reason;
 use crate::machine::RequestId;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::subscription::{self, PROTOCOL_TYPE, Subscription};
@@ -97,6 +98,9 @@ impl GroupMachine {
             let joining = Some((updated.clone(), target));
             let leaving = std::slice::from_ref(&old.id);
             if self.downgrade_to_classic_group(ctx, &req.group, leaving, joining, rebalances) {
+                let cause = self.cause(&req.group, &id, Reason::StaticMemberReplaced);
+                let causes = Vec::from_iter(rebalances.then_some(cause));
+                self.log_causes_once_appended(ctx, &req.group, causes);
                 self.respond_to_join(ctx, request_id, req, id, generation);
                 return Ok(());
             }
@@ -109,6 +113,7 @@ impl GroupMachine {
         self.check_size(&records)?;
         let unresolved = unresolved.map(|it| UnresolvedPatterns::new(it, &req.visible_topics));
         ctx.write_all(records);
+        self.log_member_update(ctx, &req.group, &id, req.reason.as_ref());
         let (group, member, session_ms) = (req.group.clone(), id.clone(), req.session_timeout_ms);
         let rebalance_ms = reconciled.rebalance_timeout_ms;
         self.once_appended(ctx, move |machine, ctx| {
@@ -245,7 +250,12 @@ impl GroupMachine {
         let leaving = leaving.map(|it| self.leaving_consumer(&req.group, it));
         let leaving: Vec<_> = leaving.collect();
         let known: Vec<_> = leaving.iter().flatten().cloned().collect();
+        let causes = leaving.iter().zip(&req.members).filter_map(|(found, it)| {
+            Some(self.cause_of_leave(&req.group, found.as_ref().ok()?, it))
+        });
+        let causes = causes.collect();
         self.fence(ctx, &req.group, &known);
+        self.log_causes_once_appended(ctx, &req.group, causes);
         leaving.into_iter().map(|found| found.map(drop)).collect()
     }
 

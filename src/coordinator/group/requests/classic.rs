@@ -27,6 +27,8 @@ pub(crate) struct JoinGroup {
     /// The topics that the client may see, if the regular expressions of other members must be
     /// resolved again.
     pub(crate) visible_topics: TopicFilter,
+    /// Why the member joins, in the words of its client (KIP-800).
+    pub(crate) reason: Option<Arc<str>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,4 +110,6 @@ pub(crate) struct LeaveGroup {
 pub(crate) struct LeavingMember {
     pub(crate) member: Arc<str>,
     pub(crate) instance: Option<Arc<str>>,
+    /// Why the member leaves, in the words of the client (KIP-800).
+    pub(crate) reason: Option<Arc<str>>,
 }

@@ -89,6 +89,11 @@ impl Group {
         }
     }
 
+    /// Whether a member does not have its final assignment yet.
+    pub(crate) fn is_rebalancing(&self) -> bool {
+        !matches!(self.state(), "Stable" | "Empty")
+    }
+
     /// Whether any member may be subscribed to this topic.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         match self {

@@ -4,8 +4,10 @@
 //! - `classic`: the state of a classic group.
 //! - `consumer`: the state of a consumer group.
 //! - `offsets`: committed and pending offsets.
+//! - `rebalance`: the causes of a rebalance, for the log.
 
 pub(super) mod classic;
 pub(super) mod consumer;
 pub(super) mod group;
 pub(super) mod offsets;
+pub(super) mod rebalance;
