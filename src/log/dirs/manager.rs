@@ -91,6 +91,15 @@ pub(crate) struct LoadOptions<'a> {
     pub(crate) now_ms: i64,
     /// Called with the progress of log recovery, from several threads.
     pub(crate) progress: &'a (dyn Fn(&TopicPartition, RecoveryProgress) + Sync),
+    /// Called before the first log and after each one, from several threads.
+    pub(crate) log_counts: &'a (dyn Fn(LogCounts) + Sync),
+}
+
+/// How far the logs of all directories are loaded.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct LogCounts {
+    pub(crate) done: usize,
+    pub(crate) left: usize,
 }
 
 /// The result of loading all logs, apart from the logs themselves.
@@ -182,7 +191,7 @@ impl LogDirs {
 
     /// Opens the logs of all log directories, with several threads.
     pub(crate) fn load(&self, options: &LoadOptions<'_>) -> LoadResult {
-        let mut loaded = LoadResult::default();
+        let (mut loaded, mut found) = (LoadResult::default(), Vec::new());
         for dir in self.dirs() {
             let dirs = match dir.partition_dirs() {
                 Ok(dirs) => dirs,
@@ -199,7 +208,13 @@ impl LogDirs {
             let (futures, live): (Vec<_>, Vec<_>) = all.partition(|one| one.is_future);
             let futures = futures.into_iter().map(|one| (one, Arc::clone(&dir)));
             loaded.futures.extend(futures);
-            match self.load_dir(&dir, live.into(), options) {
+            found.push((dir, live));
+        }
+        let left = found.iter().map(|(_, live)| live.len()).sum();
+        let counts = Mutex::new(LogCounts { done: 0, left });
+        (options.log_counts)(*counts.lock());
+        for (dir, live) in found {
+            match self.load_dir(&dir, live.into(), options, &counts) {
                 Ok(duplicates) => loaded.duplicates.extend(duplicates),
                 Err(fault) => loaded.failed.push(self.take_dir_offline(&dir, fault)),
             }
@@ -212,6 +227,7 @@ impl LogDirs {
         dir: &Arc<LogDir>,
         partition_dirs: VecDeque<PartitionDir>,
         options: &LoadOptions<'_>,
+        counts: &Mutex<LogCounts>,
     ) -> Result<Vec<LogHandle>, Fault> {
         let queue = Mutex::new(partition_dirs);
         let duplicates = Mutex::new(Vec::new());
@@ -227,9 +243,14 @@ impl LogDirs {
                         first_fault.lock().get_or_insert(fault);
                     }
                 }
+                let mut counts = counts.lock();
+                (counts.done, counts.left) = (counts.done + 1, counts.left - 1);
+                (options.log_counts)(*counts);
             }
         };
         tasks::run_on_threads(options.threads_per_dir, work);
+        // The other logs of a failed directory are not loaded.
+        counts.lock().left -= queue.into_inner().len();
         let duplicates = duplicates.into_inner();
         first_fault.into_inner().map_or(Ok(duplicates), Err)
     }
@@ -641,6 +662,7 @@ mod tests {
             threads_per_dir: 2,
             now_ms: NOW,
             progress: &|_, _| (),
+            log_counts: &|_| (),
         });
         assert!(loaded.failed.is_empty(), "{loaded:?}");
         (dirs, loaded)

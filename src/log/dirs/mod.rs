@@ -13,5 +13,5 @@ mod manager;
 pub(crate) mod relocate;
 
 pub(crate) use self::manager::{
-    CreateLogError, DirLookup, FailedDir, LoadOptions, LogDirs, LogHandle,
+    CreateLogError, DirLookup, FailedDir, LoadOptions, LogCounts, LogDirs, LogHandle,
 };

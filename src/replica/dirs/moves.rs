@@ -9,6 +9,7 @@
 //! A new request cancels the move in any stage. The metadata names the new directory before the log
 //! is there: if the node stops in between, the old log is still found and the move resumes.
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -43,6 +44,9 @@ const NEAR_END_STEPS_MAX: usize = 4;
 const FLUSH_BYTES: u64 = 64 << 20;
 /// Delay before a move is retried after a temporary error such as a full disk.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
+/// A copy logs its progress after this time, and then at the interval.
+const PROGRESS_DELAY: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(60);
 
 impl Partition {
     pub(crate) fn is_moving(&self) -> bool {
@@ -308,7 +312,12 @@ impl ReplicaManager {
             replica_move: &replica_move,
             is_stopped: &|| tasks.is_stopping() || is_over(),
         };
+        let progress_due = Cell::new(clock::now() + PROGRESS_DELAY);
         let copied = work.copy_until_near_end(&|bytes| {
+            if progress_due.get() <= clock::now() {
+                progress_due.set(clock::now() + PROGRESS_INTERVAL);
+                self.log_move_progress(&partition, &replica_move);
+            }
             let rate = || as_rate(self.options.current().replica_move_bytes_per_second());
             throttler.throttle(bytes, rate, tasks, is_over);
         });
@@ -324,6 +333,17 @@ impl ReplicaManager {
             Err(_) if is_over() => MoveAttempt::Done,
             Err(error) => self.handle_copy_error(&partition, &replica_move, error),
         }
+    }
+
+    fn log_move_progress(&self, partition: &Partition, replica_move: &ReplicaMove) {
+        let bytes_done = replica_move.future_log.reader.size();
+        info!(
+            partition = %partition.name,
+            bytes_done,
+            bytes_left = partition.reader().size().saturating_sub(bytes_done),
+            moves_waiting = self.moves.waiting_count(),
+            "a replica is being copied to another log directory"
+        );
     }
 
     /// Whether the metadata already names the new directory. If not, the controller is informed.

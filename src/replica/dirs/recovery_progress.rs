@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use tracing::info;
 
 use crate::base::TopicPartition;
+use crate::log::dirs::LogCounts;
 use crate::log::recovery::RecoveryProgress;
 
 /// Minimum time between two progress messages.
@@ -15,6 +16,7 @@ const MESSAGE_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct RecoveryProgressLog {
     started: Instant,
     last_message_at: Mutex<Instant>,
+    counts: Mutex<LogCounts>,
 }
 
 impl RecoveryProgressLog {
@@ -22,6 +24,17 @@ impl RecoveryProgressLog {
         Self {
             started: now,
             last_message_at: Mutex::new(now),
+            counts: Mutex::default(),
+        }
+    }
+
+    /// Logs how many logs are left, unless the last message is less than a second old.
+    pub(super) fn log_counts(&self, now: Instant, counts: LogCounts) {
+        *self.counts.lock() = counts;
+        if let Some(since) = self.take_message_turn(now) {
+            let (logs_done, logs_left) = (counts.done, counts.left);
+            let seconds = since.as_secs();
+            info!(logs_done, logs_left, seconds, "opening the logs");
         }
     }
 
@@ -40,11 +53,14 @@ impl RecoveryProgressLog {
             bytes_done,
             bytes_total,
         } = progress;
+        let counts = *self.counts.lock();
         info!(
             partition = %topic_partition,
             segment = segment_base_offset,
             done_mib = bytes_done >> 20,
             total_mib = bytes_total >> 20,
+            logs_done = counts.done,
+            logs_left = counts.left,
             seconds = since.as_secs(),
             "recovering a log"
         );

@@ -44,6 +44,7 @@ impl ReplicaManager {
             threads_per_dir: usize::try_from(threads).unwrap_or(1),
             now_ms: clock::wall_ms(),
             progress: &progress,
+            log_counts: &|counts| progress_log.log_counts(clock::now(), counts),
         });
         for dir in loaded.deleted {
             self.delete_dir_later(dir);
@@ -67,8 +68,11 @@ impl ReplicaManager {
         }
         self.effective_image.send_replace(image.clone());
         self.is_loaded.store(true, Ordering::Release);
-        let took = clock::now().duration_since(started);
-        info!(logs = self.dirs.logs().len(), ?took, "the logs are open");
+        let duration_ms = clock::now().duration_since(started).as_millis();
+        info!(
+            logs = self.dirs.logs().len(),
+            duration_ms, "the logs are open"
+        );
     }
 
     fn set_aside_stray_logs(&self, image: &MetadataImage) -> HashSet<TopicPartition> {

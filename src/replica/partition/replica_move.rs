@@ -78,6 +78,10 @@ impl MoveQueue {
         }
     }
 
+    pub(in crate::replica) fn waiting_count(&self) -> usize {
+        self.ready.lock().len()
+    }
+
     fn try_next(&self) -> Option<PartitionKey> {
         let mut ready = self.ready.lock();
         let key = ready.pop_front();
