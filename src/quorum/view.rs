@@ -69,6 +69,17 @@ impl QuorumView {
         &self.other_voters
     }
 
+    /// All voters that this node knows, with their addresses. This may wait for the disk.
+    pub(crate) fn voters(&self) -> Vec<(NodeId, Option<HostAndPort>)> {
+        let ids = self.shared.voter_ids().into_iter().map(NodeId);
+        ids.map(|id| (id, self.shared.voter_address(id))).collect()
+    }
+
+    /// The addresses in `controller.quorum.bootstrap.servers`.
+    pub(crate) fn bootstrap_servers(&self) -> &[HostAndPort] {
+        &self.shared.settings.bootstrap_servers
+    }
+
     /// Whether this node is the only controller of its cluster.
     pub(crate) fn is_only_voter(&self) -> bool {
         self.voter.is_some() && self.other_voters.is_empty()

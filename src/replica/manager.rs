@@ -62,6 +62,8 @@ pub(crate) struct ReplicaManager {
     pub(super) last_recovery: Mutex<Option<(TopicPartition, RecoveryProgress)>>,
     pub(super) cleaner_stats: Mutex<cleaner_stats::CleanerStatsRecorder>,
     pub(super) moves: MoveQueue,
+    /// Changes whenever a log directory fails.
+    pub(super) dir_failures: watch::Sender<()>,
     pub(super) isr_changes: IsrChangeCounts,
     /// This lock is taken before that of `partitions`, and held while a partition is removed there.
     pub(super) departed_traffic: Mutex<DepartedTraffic>,
@@ -86,6 +88,7 @@ impl ReplicaManager {
             last_recovery: Mutex::default(),
             cleaner_stats: Mutex::default(),
             moves: MoveQueue::default(),
+            dir_failures: watch::Sender::default(),
             isr_changes: IsrChangeCounts::default(),
             departed_traffic: Mutex::default(),
         }

@@ -37,7 +37,7 @@ const GROUP_LIST_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// A broker that serves clients.
 pub(super) struct Broker {
-    replicas: Arc<ReplicaManager>,
+    pub(super) replicas: Arc<ReplicaManager>,
     groups: Arc<GroupCoordinator>,
     epoch: i64,
     lifecycle: Lifecycle,

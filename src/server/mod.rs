@@ -14,6 +14,7 @@
 //! - `registration`: registers both roles with the active controller.
 //! - `lifecycle`: heartbeats and controlled shutdown of the broker.
 //! - `publish`: passes each new metadata image to all parts of the node.
+//! - `event_log`: logs the start, changes of the cluster, and states that last.
 //! - `shared_addresses`: warns of brokers that advertise the same address.
 //! - `assignments`: reports to the controller which directory contains each replica.
 //! - `preflight`: compares options and directories before anything is written.
@@ -30,6 +31,7 @@ mod broker;
 pub(crate) mod controller;
 mod credentials;
 mod dirs;
+mod event_log;
 mod exit_watch;
 mod fault;
 mod lifecycle;

@@ -7,6 +7,7 @@ use tracing::{error, info};
 use super::authentication::NodeSasl;
 use super::broker::Broker;
 use super::credentials::{self, UsersOnDisk};
+use super::event_log;
 use super::fault::Fault;
 use super::listeners::BoundListeners;
 use super::parts::NodeParts;
@@ -38,6 +39,8 @@ pub(crate) struct Node {
     broker: Option<Broker>,
     /// The tasks of the listeners for controllers.
     listener_tasks: Tasks,
+    /// The tasks that log the changes of partitions, except those of this node's own start and stop.
+    event_log_tasks: Tasks,
     /// The locks of the data directories that the broker does not hold.
     locks: (Option<LockedDir>, Option<LogDirs>),
     http: Option<HttpServer>,
@@ -46,6 +49,7 @@ pub(crate) struct Node {
 impl Node {
     /// Starts a node. A broker has joined its cluster and serves clients when this returns.
     pub(crate) async fn start(config: BrokerConfig) -> Result<Self, Fault> {
+        event_log::start::log_version(&config);
         let view = Arc::new(NodeView::new(&config));
         let http = start_http_server(&config, &view).await?;
         security_hints::warn_of_ineffective_options(&config);
@@ -83,6 +87,9 @@ impl Node {
             .http
             .is_some()
             .then(RequestStats::new);
+        let advertised = broker_listeners.advertised.iter().chain(&endpoints);
+        event_log::start::log_settings(options.startup_config(), &plan, advertised, &quorum);
+        event_log::active_controller::start(id, &quorum, &tasks);
         let lock_id = Disk.lock_id(&plan.metadata_dir.join(LOCK));
         let random_id = random::random_uuid();
         let parts = NodeParts {
@@ -140,6 +147,12 @@ impl Node {
             publisher.run(updates, &parts.tasks);
             (None, Some(opened.dirs))
         };
+        let event_log_tasks = Tasks::new();
+        let replicas = broker.as_ref().map(|broker| &broker.replicas);
+        event_log::partitions::start(&parts, replicas, &event_log_tasks);
+        if let Some(replicas) = replicas {
+            event_log::directories::start(replicas, &event_log_tasks);
+        }
         info!("[KafkaRaftServer nodeId={id}] Kafka Server started");
         // Test suites for brokers with ZooKeeper wait for this line.
         info!("[KafkaServer id={id}] started");
@@ -148,6 +161,7 @@ impl Node {
             quorum,
             broker,
             listener_tasks,
+            event_log_tasks,
             locks: (opened.metadata_dir_lock, unused_dirs),
             http,
         })
@@ -171,6 +185,7 @@ impl Node {
     pub(crate) async fn stop(mut self) {
         self.parts.view.stopping.set(());
         info!("stopping the node");
+        self.event_log_tasks.stop_and_wait().await;
         if let Some(broker) = &mut self.broker {
             broker.leave(&self.parts).await;
         }

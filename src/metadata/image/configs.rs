@@ -78,7 +78,10 @@ impl Resource {
 
 impl Configs {
     /// The resources whose options differ from those of an earlier image.
-    pub(in crate::metadata) fn changed_since(&self, before: &Self) -> BTreeSet<Resource> {
+    pub(crate) fn changed_since(&self, before: &Self) -> BTreeSet<Resource> {
+        if Arc::ptr_eq(&before.0, &self.0) {
+            return BTreeSet::new();
+        }
         changed_keys(&before.0, &self.0)
     }
 

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use tokio::sync::watch;
 use tracing::error;
 
 use crate::base::TopicPartition;
@@ -32,6 +33,11 @@ impl ReplicaManager {
             return false;
         }
         true
+    }
+
+    /// Watches the failures of log directories.
+    pub(crate) fn dir_failures(&self) -> watch::Receiver<()> {
+        self.dir_failures.subscribe()
     }
 
     /// Takes a log directory offline after a failed operation. If only files of one partition are
@@ -98,6 +104,7 @@ impl ReplicaManager {
         }
         if !failed.is_empty() {
             self.background.dir_assignments.wake.notify_one();
+            self.dir_failures.send_replace(());
         }
     }
 }

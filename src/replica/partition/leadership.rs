@@ -134,6 +134,11 @@ impl Leadership {
         Ok(alive.fold(log_start_offset, |low, it| low.min(it.log_start_offset)))
     }
 
+    /// The log end offset in the last fetch of a follower, or -1; `None` unless this node leads.
+    pub(super) fn follower_end_offset(&self, id: NodeId) -> Option<i64> {
+        self.leading()?.follower(id).map(|it| it.log_end_offset)
+    }
+
     fn leading(&self) -> Option<&Leading> {
         match &self.role {
             Role::Leading(leading) => Some(leading),

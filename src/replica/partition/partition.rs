@@ -272,6 +272,13 @@ impl Partition {
         }
     }
 
+    /// The number of offsets that a follower has not fetched yet; `None` unless this node leads.
+    pub(crate) fn follower_lag(&self, follower: NodeId) -> Option<i64> {
+        let fetched = self.leadership().follower_end_offset(follower)?;
+        let start = fetched.max(self.reader.log_start_offset());
+        Some((self.reader.log_end_offset() - start).max(0))
+    }
+
     pub(crate) fn offsets(&self) -> LogOffsetSnapshot {
         let high_watermark = self.high_watermark.load(Ordering::Acquire);
         LogOffsetSnapshot {

@@ -109,7 +109,7 @@ impl ReplicaManager {
         let isr: Vec<_> = proposal.members.iter().map(|(id, _)| id.0).collect();
         let counter = match decision {
             IsrDecision::Accepted { .. } if proposal.is_expansion => {
-                info!(partition = %name, ?isr, "added followers to the in-sync replicas");
+                debug!(partition = %name, ?isr, "added followers to the in-sync replicas");
                 &changes.expansions
             }
             IsrDecision::Accepted { .. } => {

@@ -1,0 +1,37 @@
+//! Repeats the failed log directories in the log.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tracing::error;
+
+use super::lasting::log_while_it_lasts;
+use crate::base::examples::Examples;
+use crate::os::tasks::Tasks;
+use crate::replica::manager::ReplicaManager;
+
+/// The failure itself is logged with its cause, so the first reminder can wait.
+const DELAY: Duration = Duration::from_secs(60);
+
+pub(in crate::server) fn start(replicas: &Arc<ReplicaManager>, tasks: &Tasks) {
+    let manager = replicas.clone();
+    let observe = move || failed_dirs(&manager).text();
+    // A failed directory stays offline until the node is restarted.
+    let log = |dirs: Option<String>, seconds: u64| {
+        if let Some(dirs) = dirs {
+            error!(
+                dirs,
+                seconds, "log directories are offline: repair them and restart the node"
+            );
+        }
+    };
+    let lasting = log_while_it_lasts(replicas.dir_failures(), DELAY, observe, log);
+    tasks.spawn_until_stopped("log-failed-directories", lasting);
+}
+
+fn failed_dirs(replicas: &ReplicaManager) -> Examples {
+    let online = replicas.dirs().dirs();
+    let paths = replicas.dirs().paths().iter();
+    let failed = paths.filter(|path| !online.iter().any(|dir| dir.path() == *path));
+    failed.map(|path| path.display()).collect()
+}

@@ -1,0 +1,66 @@
+//! The lines with which a node introduces itself.
+
+use tracing::info;
+
+use crate::config::BrokerConfig;
+use crate::config::listeners::{Endpoint, print_endpoints};
+use crate::metadata::record;
+use crate::quorum::QuorumView;
+use crate::server::preflight::StartPlan;
+
+/// Logs what is known before any check, so that a failed start names its version too.
+pub(in crate::server) fn log_version(config: &BrokerConfig) {
+    let roles = match (config.roles.broker, config.roles.controller) {
+        (true, true) => "broker,controller",
+        (true, false) => "broker",
+        (false, _) => "controller",
+    };
+    let (version, node_id) = (env!("CARGO_PKG_VERSION"), config.node_id);
+    info!(version, node_id, roles, "starting Barnabas");
+}
+
+/// Logs the place of the node in its cluster. `advertised` has the actual ports in place of port 0.
+pub(in crate::server) fn log_settings<'a>(
+    config: &BrokerConfig,
+    plan: &StartPlan,
+    advertised: impl Iterator<Item = &'a record::Endpoint>,
+    quorum: &QuorumView,
+) {
+    let advertised = advertised.map(|it| Endpoint {
+        listener: it.name.clone(),
+        host: it.host.clone(),
+        port: it.port,
+    });
+    let listeners = [
+        &config.endpoints.listeners[..],
+        &config.endpoints.controllers,
+    ]
+    .concat();
+    info!(
+        listeners = print_endpoints(&listeners),
+        advertised = print_endpoints(&advertised.collect::<Vec<_>>()),
+        "the addresses of this node"
+    );
+    let voters = quorum.voters().into_iter();
+    let voters = voters.map(|(id, address)| match address {
+        Some(address) => format!("{id}@{address}"),
+        None => id.to_string(),
+    });
+    let bootstrap_servers = quorum.bootstrap_servers().iter().map(ToString::to_string);
+    info!(
+        cluster_id = plan.identity.cluster_id,
+        voters = comma_separated(voters),
+        bootstrap_servers = comma_separated(bootstrap_servers),
+        "the cluster of this node"
+    );
+    let log_dirs = plan.log_dirs.iter().map(|it| it.display().to_string());
+    info!(
+        log_dirs = comma_separated(log_dirs),
+        metadata_dir = plan.metadata_dir.display().to_string(),
+        "the directories of this node"
+    );
+}
+
+fn comma_separated(items: impl Iterator<Item = String>) -> Option<String> {
+    items.reduce(|list, item| format!("{list},{item}"))
+}
