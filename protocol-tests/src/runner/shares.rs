@@ -26,6 +26,7 @@ const SHARES: &[(&str, Share)] = &[
     ("health_checks_gate_restarts", Share::None),
     ("health_checks_describe_the_node", Share::None),
     ("clients_use_transactions", Share::OneCore),
+    ("the_log_explains::partitions", Share::None),
     ("nodes_log_in_at_each_other", Share::None),
     ("transactions_survive_crashes", Share::OneCore),
     ("a_request_takes_few_instructions_and_allocations", Share::OneCore),

@@ -6,4 +6,5 @@ mod every_test_file_is_compiled;
 mod health_checks_describe_the_node;
 mod mistakes_and_failures_are_handled_clearly;
 mod scripts_and_linters_work;
+mod the_log_explains;
 mod wrong_options_do_no_harm;

@@ -1,0 +1,254 @@
+//! Leaders, in-sync replicas, reassignments, the active controller, and states that last.
+
+use std::fs;
+
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId};
+use protocol_tests::cluster::{Cluster, Roles, STEADY_QUORUM};
+use protocol_tests::log_dirs::{move_replica, other_dir, prepare_with_two_log_dirs, utf8};
+use protocol_tests::topics::{BROKER, alter_option, create_topic, delete_topic, set_option};
+use protocol_tests::wait::{LIMIT, wait_until};
+use protocol_tests::wire::{Connection, topic_name};
+use protocol_tests::{BrokerKind, skip_unless_barnabas};
+use serde_json::json;
+
+use super::{expect_line, find_all, has_fields, lines, parse, start_cluster_with_json, use_json};
+
+const NO_CONTROLLER: &str = "this node has no active controller: a majority of the controllers is down \
+    or unreachable, so no leader is elected and no metadata changes";
+const OFFLINE: &str = "partitions are offline: they have no leader";
+const BELOW_MINIMUM: &str = "partitions are below min.insync.replicas: writes with acks=all fail";
+const LEADER_CHANGED: &str = "the leader of a partition has changed";
+
+/// No session expires in these tests, and leaders move only after failures.
+const OPTIONS: &[(&str, &str)] = &[
+    ("broker.session.timeout.ms", "120000"),
+    ("broker.heartbeat.interval.ms", "300"),
+    ("auto.leader.rebalance.enable", "false"),
+    STEADY_QUORUM,
+];
+
+/// Starts the reassignment of partition 0, or cancels it.
+#[track_caller]
+pub(super) fn reassign(client: &mut Connection, topic: &str, replicas: Option<&[i32]>) {
+    let replicas = replicas.map(|ids| ids.iter().copied().map(BrokerId).collect());
+    let topic = ReassignableTopic::default()
+        .with_name(topic_name(topic))
+        .with_partitions(vec![
+            ReassignablePartition::default().with_replicas(replicas),
+        ]);
+    let response = client.call(
+        0,
+        &AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]),
+    );
+    assert_eq!(response.responses[0].partitions[0].error_code, 0);
+}
+
+#[test]
+fn the_failure_and_the_return_of_a_broker_are_explained() {
+    skip_unless_barnabas!();
+    let mut cluster = start_cluster_with_json(Cluster::prepare_three_brokers(OPTIONS));
+    cluster.create_topic_on("pair", &[&[2, 1]], &[("min.insync.replicas", "2")]);
+    cluster.create_topic_on("single", &[&[2]], &[]);
+    cluster.create_topic_on("moved", &[&[1]], &[]);
+    cluster.write("moved", &["a", "b", "c"]);
+    expect_line(
+        cluster.node(1),
+        json!({"message": "another node is the active controller", "controller": 4}),
+    );
+
+    cluster.stop(2);
+    reassign(&mut cluster.connect(1), "moved", Some(&[2]));
+    let (broker, controller) = (cluster.node(1), cluster.node(4));
+    let reason = "the old leader is shutting down";
+    for node in [broker, controller] {
+        expect_line(
+            node,
+            json!({"message": LEADER_CHANGED, "partition": "pair-0", "old_leader": 2, "leader": 1, "reason": reason}),
+        );
+        expect_line(
+            node,
+            json!({"message": BELOW_MINIMUM, "partitions": 1, "names": "pair-0"}),
+        );
+        expect_line(
+            node,
+            json!({"message": "the reassignment of a partition begins", "adding": "2", "removing": "1"}),
+        );
+    }
+    expect_line(
+        controller,
+        json!({"message": "a partition has lost its leader", "partition": "single-0", "level": "WARN"}),
+    );
+    expect_line(
+        controller,
+        json!({"message": OFFLINE, "partitions": 1, "names": "single-0"}),
+    );
+    expect_line(
+        broker,
+        json!({"message": "partitions are being reassigned", "replicas_left": 1, "records_left": 3}),
+    );
+    assert_eq!(find_all(broker, &json!({"partition": "single-0"})).len(), 0);
+
+    cluster.restart(2);
+    let controller = cluster.node(4);
+    expect_line(
+        controller,
+        json!({"message": "a partition has a leader again", "partition": "single-0", "leader": 2}),
+    );
+    expect_line(
+        controller,
+        json!({"message": "the ISR of a partition has grown", "partition": "pair-0", "old_isr": "1"}),
+    );
+    expect_line(
+        controller,
+        json!({"message": "the reassignment of a partition has ended", "replicas": "2"}),
+    );
+    for end in [
+        "no partition is offline any more",
+        "no partition is below its minimum any more",
+        "all reassignments have ended",
+    ] {
+        let line = expect_line(controller, json!({"message": end}));
+        assert!(line["seconds"].as_u64() >= Some(5), "{line}");
+    }
+}
+
+#[test]
+fn an_unclean_election_is_a_warning() {
+    skip_unless_barnabas!();
+    let mut cluster = start_cluster_with_json(Cluster::prepare_three_brokers(OPTIONS));
+    cluster.create_topic_on(
+        "t",
+        &[&[1, 2]],
+        &[("unclean.leader.election.enable", "true")],
+    );
+    cluster.stop(2);
+    expect_line(
+        cluster.node(1),
+        json!({"message": "the ISR of a partition has shrunk", "isr": "1"}),
+    );
+    cluster.stop(1);
+    cluster.restart(2);
+    let message = "unclean election: records that the new leader lacks are lost";
+    expect_line(
+        cluster.node(4),
+        json!({"message": message, "level": "WARN", "partition": "t-0", "leader": 2}),
+    );
+}
+
+#[test]
+fn many_partitions_give_few_lines_when_a_broker_is_killed() {
+    skip_unless_barnabas!();
+    let count = std::env::var("PROTOCOL_TESTS_PARTITIONS").map_or(600, |it| it.parse().unwrap());
+    let mut cluster = Cluster::prepare_three_brokers(OPTIONS);
+    // The requests that the controller logs show when it watches a broker for its exit.
+    cluster.log_requests();
+    let mut cluster = start_cluster_with_json(cluster);
+    cluster.wait_until_watched(1);
+    let replicas = vec![&[1, 2][..]; count];
+    for (index, part) in replicas.chunks(5000).enumerate() {
+        cluster.create_topic_on(&format!("t{index}"), part, &[]);
+    }
+    cluster.kill(1);
+    let controller = cluster.node(4);
+    expect_line(
+        controller,
+        json!({"message": "fencing a broker because its process has ended", "broker": 1}),
+    );
+    expect_line(
+        controller,
+        json!({"message": LEADER_CHANGED, "reason": "the old leader is fenced"}),
+    );
+    expect_line(
+        controller,
+        json!({"message": format!("summary: {LEADER_CHANGED}"), "omitted": count - 10}),
+    );
+    cluster.restart(1);
+    for index in 0..count.div_ceil(5000) {
+        cluster.wait_until_in_sync(&format!("t{index}"));
+        delete_topic(&mut cluster.connect(2), &format!("t{index}"));
+    }
+    for id in cluster.ids() {
+        cluster.stop(id);
+        let mut lines = lines(cluster.node(id));
+        lines.retain(|line| line["level"] != "DEBUG");
+        println!("node {id}: {} lines", lines.len());
+        assert!(lines.len() < 250, "{lines:#?}");
+    }
+}
+
+#[test]
+fn the_survivor_of_a_quorum_reports_the_outage_until_it_ends() {
+    skip_unless_barnabas!();
+    let nodes = [(BrokerKind::Barnabas, Roles::Both); 3];
+    let mut cluster = start_cluster_with_json(Cluster::prepare(&nodes, &[]));
+    let active = cluster.active_controller();
+    let others: Vec<i32> = cluster
+        .ids()
+        .into_iter()
+        .filter(|id| *id != active)
+        .collect();
+    for id in &others {
+        expect_line(
+            cluster.node(*id),
+            json!({"message": "another node is the active controller", "controller": active}),
+        );
+    }
+    cluster.stop(others[0]);
+    cluster.kill(others[1]);
+    let survivor = cluster.node(active);
+    let from = survivor.process().line_count();
+    let is_outage = |line: &str| has_fields(&parse(line), &json!({"message": NO_CONTROLLER}));
+    survivor.process().wait_for_line(from, is_outage, LIMIT);
+    cluster.restart(others[0]);
+    expect_line(
+        cluster.node(active),
+        json!({"message": "this node has an active controller again"}),
+    );
+    assert!(
+        !cluster
+            .node(active)
+            .output()
+            .contains("its log has the cause")
+    );
+}
+
+#[test]
+fn a_slow_move_shows_what_is_left_and_a_failed_directory_is_repeated() {
+    skip_unless_barnabas!();
+    let mut broker = prepare_with_two_log_dirs(&[]);
+    use_json(&mut broker);
+    broker.restart();
+    let mut client = Connection::open(&broker);
+    let other = other_dir(&broker);
+    for topic in ["moved", "failing"] {
+        create_topic(&mut client, topic, &[]);
+    }
+    let value = vec![b'x'; 600_000];
+    for _ in 0..40 {
+        assert_eq!(client.try_produce("moved", &value), 0);
+    }
+    let rate = "replica.alter.log.dirs.io.max.bytes.per.second";
+    assert_eq!(
+        alter_option(&mut client, (BROKER, "1"), rate, Some("500000")),
+        0
+    );
+    assert_eq!(move_replica(&mut client, "moved", utf8(&other)), 0);
+    let line = expect_line(
+        &broker,
+        json!({"message": "a replica is being copied to another log directory"}),
+    );
+    let bytes = |name: &str| line[name].as_u64().unwrap();
+    assert_eq!((bytes("bytes_done") + bytes("bytes_left")) / 600_000, 40);
+
+    // Open files can still be used, but a new segment cannot be created.
+    set_option(&mut client, "failing", "segment.bytes", "1048576");
+    fs::rename(&other, broker.directory().join("aside")).unwrap();
+    wait_until("the directory fails", || {
+        client.try_produce("failing", &value) != 0
+    });
+    let line = expect_line(&broker, json!({"dirs": other, "level": "ERROR"}));
+    assert!(line["seconds"].as_u64() >= Some(60), "{line}");
+}
