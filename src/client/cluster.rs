@@ -36,6 +36,15 @@ pub(crate) struct ClusterOptions {
     pub(crate) api_timeout: Duration,
 }
 
+impl ClusterOptions {
+    /// The host and the port of each bootstrap server.
+    pub(crate) fn bootstrap_addresses(&self) -> Result<Vec<(String, u16)>, ClientError> {
+        let addresses = self.bootstrap_servers.split(',').map(str::trim);
+        let addresses = addresses.filter(|address| !address.is_empty());
+        addresses.map(split_address).collect()
+    }
+}
+
 /// The broker that a request is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Target {
@@ -87,11 +96,8 @@ impl Retries {
 impl Cluster {
     /// Connects to the first broker that can be reached, and learns of the others from it.
     pub(crate) async fn connect(options: ClusterOptions) -> Result<Self, ClientError> {
-        let addresses = options.bootstrap_servers.split(',').map(str::trim);
-        let bootstrap = addresses
-            .filter(|address| !address.is_empty())
-            .map(split_address)
-            .collect::<Result<Vec<_>, _>>()
+        let bootstrap = options
+            .bootstrap_addresses()
             .inspect_err(|error| warn!("Invalid url in bootstrap.servers: {error}"))?;
         let bootstrap = resolvable_addresses(bootstrap).await?;
         let mut cluster = Self {

@@ -133,6 +133,16 @@ impl ClientProperties {
         bootstrap_servers: &str,
         client_id: &str,
     ) -> Result<Cluster, Exception> {
+        let options = self.cluster_options(bootstrap_servers, client_id)?;
+        Ok(Cluster::connect(options).await?)
+    }
+
+    /// Checks the properties, and reads the files that they name.
+    pub(super) fn cluster_options(
+        &self,
+        bootstrap_servers: &str,
+        client_id: &str,
+    ) -> Result<ClusterOptions, Exception> {
         self.check_numbers()?;
         let protocol = self.get("security.protocol").unwrap_or("PLAINTEXT");
         let protocol = SecurityProtocol::from_name(protocol).ok_or_else(|| {
@@ -143,7 +153,7 @@ impl ClientProperties {
             tls: protocol.uses_tls().then(|| self.tls_config()).transpose()?,
             login: protocol.uses_sasl().then(|| self.login()).transpose()?,
         };
-        let options = ClusterOptions {
+        Ok(ClusterOptions {
             bootstrap_servers: bootstrap_servers.to_owned(),
             security,
             client_id: self.get("client.id").unwrap_or(client_id).to_owned(),
@@ -153,8 +163,7 @@ impl ClientProperties {
             api_timeout: Duration::from_millis(
                 self.number("default.api.timeout.ms", API_TIMEOUT_MS),
             ),
-        };
-        Ok(Cluster::connect(options).await?)
+        })
     }
 
     /// Reads the options `sasl.*`, and the JAAS file that `KAFKA_OPTS` names.

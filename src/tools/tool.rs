@@ -22,16 +22,26 @@ impl Tool {
             Ok(options) => options,
             Err(exit_code) => return exit_code,
         };
-        // One thread is sufficient, and a broker in the same container keeps the other processors.
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build();
-        match runtime {
-            Ok(runtime) => runtime.block_on((self.run)(options)),
-            Err(why) => {
-                output::print_error(format_args!("the async runtime cannot start: {why}"));
-                ExitCode::FAILURE
-            }
+        run_to_end((self.run)(options))
+    }
+}
+
+/// Runs a command on a new runtime, and returns its exit code.
+pub(super) fn run_to_end(command: impl Future<Output = ExitCode>) -> ExitCode {
+    // One thread is sufficient, and a broker in the same container keeps the other processors.
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    match runtime {
+        Ok(runtime) => {
+            let code = runtime.block_on(command);
+            // A DNS lookup that hangs must not delay the exit.
+            runtime.shutdown_background();
+            code
+        }
+        Err(why) => {
+            output::print_error(format_args!("the async runtime cannot start: {why}"));
+            ExitCode::FAILURE
         }
     }
 }
