@@ -9,24 +9,34 @@
 //! - `record_format`: how a record is printed.
 //! - `names`: names and filters in requests.
 //! - `offsets`: requests offsets from partition leaders.
+//! - `sampling`: reads the state of a whole cluster, for `top` and `capacity`. These two commands
+//!   have no counterpart in Kafka.
+//! - `figure`, `units`, `values`: their numbers, and how these are printed and typed.
+//! - `columns`: their names and tables as text.
 //! - The other modules have one tool each.
 
 mod acls;
 mod broker_api_versions;
+pub(crate) mod capacity;
+mod columns;
 mod configs;
 mod console_consumer;
 mod console_producer;
 mod consumer_groups;
 mod exception;
+mod figure;
 mod get_offsets;
 mod names;
 mod offsets;
 mod options;
 mod output;
 mod record_format;
+mod sampling;
 mod session;
 mod tool;
 mod topics;
+mod units;
+mod values;
 
 use self::tool::Tool;
 

@@ -1,12 +1,34 @@
 //! Lines and tables on standard output and standard error.
 
 use std::fmt;
-use std::io::Write;
+use std::io::{ErrorKind, Write};
+use std::process::ExitCode;
 
 /// Prints a line on standard output. Returns false if nobody reads it any more, which tools that
 /// print a few lines ignore, as Java's do.
 pub(super) fn print_line(line: impl fmt::Display) -> bool {
     writeln!(std::io::stdout().lock(), "{line}").is_ok()
+}
+
+/// Prints the result of a command or the reason for its failure, and returns its exit code. A
+/// reader that closes the pipe early, such as `head`, is no failure.
+pub(super) fn print_result(result: Result<String, String>) -> ExitCode {
+    let printed = result.and_then(|text| {
+        let mut out = std::io::stdout().lock();
+        match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+            Err(why) if why.kind() != ErrorKind::BrokenPipe => {
+                Err(format!("the output cannot be written: {why}"))
+            }
+            Ok(()) | Err(_) => Ok(()),
+        }
+    });
+    match printed {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(why) => {
+            print_error(format_args!("error: {why}"));
+            ExitCode::FAILURE
+        }
+    }
 }
 
 /// The width of a column in characters.

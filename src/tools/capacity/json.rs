@@ -1,0 +1,118 @@
+//! A plan as JSON. Figures are in bytes and seconds. One that is unknown is `null`, and one that is
+//! only a lower bound is `{"at_least": n}`, so that a script cannot take it for the whole.
+
+use serde_json::{Map, Value, json};
+
+use super::super::figure::Figure;
+use super::model::Needs;
+use super::plan::{self, Input, Measurement, Plan, Retention, Source, TopicPlan};
+
+pub(super) fn format(plan: &Plan) -> String {
+    let inputs: Map<String, Value> = plan.inputs.iter().map(input).collect();
+    let mut out = needs(&plan.needs);
+    out["inputs"] = inputs.into();
+    out["storage_bytes"]["disks"] = figure(plan.disk_bytes());
+    if let Some(partitions) = plan.partitions {
+        out["min_partitions"] = figure(partitions);
+    }
+    if let Some(backlog) = plan.backlog {
+        out["drain_seconds"] = backlog
+            .drain_seconds()
+            .map_or_else(|| "never".into(), figure);
+    }
+    if let Some(measured) = &plan.measurement {
+        out["cluster"] = measurement(measured);
+    }
+    out["left_out"] = json!(plan::LEFT_OUT);
+    format!("{out:#}\n")
+}
+
+fn figure(figure: Figure) -> Value {
+    match (figure.complete(), figure.value()) {
+        (Some(value), _) => number(value),
+        (None, Some(value)) => json!({ "at_least": number(value) }),
+        (None, None) => Value::Null,
+    }
+}
+
+/// A number with twelve digits, which hides rounding errors. A whole number has no point.
+fn number(value: f64) -> Value {
+    let rounded: f64 = format!("{value:.11e}").parse().unwrap_or(value);
+    let whole = rounded.to_string().parse::<u64>();
+    whole.map_or_else(|_| rounded.into(), Value::from)
+}
+
+fn input(input: &Input) -> (String, Value) {
+    let source = match input.source {
+        Source::Given => "given",
+        Source::Default => "default",
+        Source::Measured => "measured",
+        Source::ByTopic => "by_topic",
+    };
+    let value = json!({ "value": figure(input.value), "source": source });
+    (input.quantity.key.to_owned(), value)
+}
+
+fn needs(needs: &Needs) -> Value {
+    json!({
+        "bytes_per_second": {
+            "raw": figure(needs.raw),
+            "compressed": figure(needs.compressed),
+            "replication": figure(needs.replication),
+            "to_consumers": figure(needs.to_consumers),
+        },
+        "storage_bytes": {
+            "one_copy": figure(needs.one_copy),
+            "all_copies": figure(needs.all_copies),
+        },
+    })
+}
+
+fn measurement(measurement: &Measurement) -> Value {
+    let disk = measurement.fullest_disk.as_ref().map(|disk| {
+        json!({
+            "broker": disk.broker,
+            "path": disk.path,
+            "total_bytes": number(disk.total_bytes),
+            "occupancy": number(disk.occupancy),
+        })
+    });
+    json!({
+        "sampling_seconds": number(measurement.seconds),
+        "topics": measurement.topics.iter().map(topic).collect::<Vec<_>>(),
+        "fullest_disk": disk,
+        "group_with_backlog": measurement.group_with_backlog,
+        "notes": measurement.notes,
+    })
+}
+
+fn topic(topic: &TopicPlan) -> Value {
+    let mut out = needs(&topic.needs);
+    out["name"] = topic.name.as_str().into();
+    out["partitions"] = topic.partitions.into();
+    out[plan::RATE.key] = figure(topic.load.records_per_second);
+    out[plan::RECORD_SIZE.key] = figure(topic.load.record_bytes);
+    out[plan::RATIO.key] = figure(topic.load.compression_ratio());
+    out[plan::REPLICAS.key] = figure(topic.load.replicas);
+    out[plan::GROUPS.key] = figure(topic.load.groups);
+    out["storage_bytes"]["one_copy_now"] = figure(topic.present_bytes);
+    out["retention"] = match topic.retention {
+        Retention::Limited { seconds, bytes } => {
+            json!({ "seconds": seconds.map(number), "bytes": bytes.map(number) })
+        }
+        Retention::Compacted => "compact".into(),
+        Retention::Unlimited => "unlimited".into(),
+        Retention::Unknown => Value::Null,
+    };
+    if let Some(needed) = topic.partitions_needed {
+        out["min_partitions"] = figure(needed);
+    }
+    out["hot_partition"] = topic.hot_partition.map_or(Value::Null, |hot| {
+        json!({
+            "partition": hot.index,
+            "share": number(hot.share),
+            "records_per_second": number(hot.records_per_second),
+        })
+    });
+    out
+}

@@ -1,0 +1,90 @@
+//! The formulas for traffic, storage, partitions and the time to drain a backlog.
+
+use super::super::figure::Figure;
+
+/// What is written to a topic or a cluster, and who reads it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Load {
+    pub(super) records_per_second: Figure,
+    /// The bytes of a record before compression, and in the log.
+    pub(super) record_bytes: Figure,
+    pub(super) stored_record_bytes: Figure,
+    pub(super) replicas: Figure,
+    pub(super) groups: Figure,
+}
+
+/// Traffic in bytes a second, and storage in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Needs {
+    pub(super) raw: Figure,
+    pub(super) compressed: Figure,
+    pub(super) replication: Figure,
+    pub(super) to_consumers: Figure,
+    pub(super) one_copy: Figure,
+    pub(super) all_copies: Figure,
+}
+
+impl Load {
+    /// The bytes a second that reach the leaders.
+    pub(super) fn compressed(&self) -> Figure {
+        self.records_per_second * self.stored_record_bytes
+    }
+
+    pub(super) fn compression_ratio(&self) -> Figure {
+        self.record_bytes / self.stored_record_bytes
+    }
+
+    /// The needs if the leaders keep `one_copy` bytes. Batches stay compressed on their whole way.
+    pub(super) fn needs(&self, one_copy: Figure) -> Needs {
+        let compressed = self.compressed();
+        Needs {
+            raw: self.records_per_second * self.record_bytes,
+            compressed,
+            replication: compressed * self.replicas.map(|replicas| replicas - 1.0),
+            to_consumers: compressed * self.groups,
+            one_copy,
+            all_copies: one_copy * self.replicas,
+        }
+    }
+}
+
+impl Needs {
+    pub(super) fn total(parts: &[Self]) -> Self {
+        let sum = |term: fn(&Self) -> Figure| parts.iter().map(term).sum();
+        Self {
+            raw: sum(|it| it.raw),
+            compressed: sum(|it| it.compressed),
+            replication: sum(|it| it.replication),
+            to_consumers: sum(|it| it.to_consumers),
+            one_copy: sum(|it| it.one_copy),
+            all_copies: sum(|it| it.all_copies),
+        }
+    }
+}
+
+/// The fewest partitions with which a group keeps up: each has one consumer of the group at most.
+pub(super) fn partitions(records_per_second: Figure, consumer_capacity: f64) -> Figure {
+    // The factor keeps a rounding error, as in 2.1 / 0.3, from adding a partition.
+    records_per_second.map(|rate| (rate / consumer_capacity * (1.0 - 1e-12)).ceil().max(1.0))
+}
+
+/// A group that is behind while records keep arriving.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Backlog {
+    pub(super) records: Figure,
+    pub(super) arriving_per_second: Figure,
+    pub(super) group_capacity: f64,
+}
+
+impl Backlog {
+    /// The seconds until the group has caught up; `None` if it never does.
+    pub(super) fn drain_seconds(&self) -> Option<Figure> {
+        if self.arriving_per_second.value() >= Some(self.group_capacity) {
+            return None;
+        }
+        let seconds_per_record = self
+            .arriving_per_second
+            .map(|it| 1.0 / (self.group_capacity - it));
+        Some(self.records * seconds_per_record)
+    }
+}

@@ -1,0 +1,217 @@
+//! The inputs and the results of a calculation, and how they follow from flags alone.
+
+use super::super::figure::Figure;
+use super::super::sampling::sample::Disk;
+use super::super::units;
+use super::arguments::CapacityArgs;
+use super::model::{self, Backlog, Load, Needs};
+
+const DEFAULT_RETENTION_SECONDS: f64 = 7.0 * 86_400.0;
+const DEFAULT_REPLICAS: f64 = 3.0;
+const DEFAULT_DISK_OCCUPANCY: f64 = 0.7;
+
+/// What the formulas do not cover.
+pub(super) const LEFT_OUT: [&str; 4] = [
+    "peaks and growth: all figures are for a constant rate",
+    "indexes, and up to a segment in each partition beyond the retention",
+    "the overhead of requests, TCP and TLS",
+    "room and traffic to replace a broker, and consumers that read again",
+];
+
+/// The inputs and the results.
+pub(super) struct Plan {
+    pub(super) inputs: Vec<Input>,
+    pub(super) needs: Needs,
+    pub(super) disk_occupancy: f64,
+    pub(super) consumer_capacity: Option<f64>,
+    /// The fewest partitions, if the capacity of a consumer is given.
+    pub(super) partitions: Option<Figure>,
+    pub(super) backlog: Option<Backlog>,
+    pub(super) measurement: Option<Measurement>,
+}
+
+pub(super) struct Input {
+    pub(super) quantity: Quantity,
+    pub(super) value: Figure,
+    pub(super) source: Source,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    Given,
+    Default,
+    Measured,
+    /// The value was measured, and is not the same for all topics.
+    ByTopic,
+}
+
+/// The name of an input in the text and in JSON, and the format of its value.
+#[derive(Clone, Copy)]
+pub(super) struct Quantity {
+    pub(super) label: &'static str,
+    pub(super) key: &'static str,
+    pub(super) format: fn(f64) -> String,
+}
+
+const fn quantity(label: &'static str, key: &'static str, format: fn(f64) -> String) -> Quantity {
+    Quantity { label, key, format }
+}
+
+pub(super) const RATE: Quantity = quantity("rate", "records_per_second", rate);
+pub(super) const RECORD_SIZE: Quantity = quantity("record size", "record_bytes", |it| {
+    format!("{} bytes", units::grouped(it, 1))
+});
+pub(super) const RATIO: Quantity = quantity("compression ratio", "compression_ratio", |it| {
+    format!("{}:1", units::grouped(it, 2))
+});
+pub(super) const RETENTION: Quantity = quantity("retention", "retention_seconds", units::time);
+pub(super) const REPLICAS: Quantity = quantity("replicas", "replicas", units::rounded);
+pub(super) const GROUPS: Quantity = quantity("consumer groups", "groups", units::rounded);
+const OCCUPANCY: Quantity = quantity("disk occupancy", "disk_occupancy", units::percent);
+const CONSUMER_CAPACITY: Quantity = quantity("consumer capacity", "consumer_capacity", rate);
+const GROUP_CAPACITY: Quantity = quantity("group capacity", "group_capacity", rate);
+const BACKLOG: Quantity = quantity("backlog", "backlog", |it| {
+    format!("{} records", units::number(it))
+});
+
+/// Records a second.
+pub(super) fn rate(value: f64) -> String {
+    format!("{} records/s", units::rounded(value))
+}
+
+/// What only a running cluster yields.
+pub(super) struct Measurement {
+    pub(super) seconds: f64,
+    /// The topics, those with the most storage first.
+    pub(super) topics: Vec<TopicPlan>,
+    pub(super) fullest_disk: Option<Disk>,
+    /// The group whose lag is taken as the backlog.
+    pub(super) group_with_backlog: Option<String>,
+    /// Printable lines on what is unknown or not counted.
+    pub(super) notes: Vec<String>,
+}
+
+pub(super) struct TopicPlan {
+    pub(super) name: String,
+    pub(super) partitions: usize,
+    pub(super) load: Load,
+    pub(super) retention: Retention,
+    pub(super) needs: Needs,
+    /// The bytes of one copy today.
+    pub(super) present_bytes: Figure,
+    pub(super) partitions_needed: Option<Figure>,
+    pub(super) hot_partition: Option<SkewedPartition>,
+}
+
+/// The hot partition of a topic, with its part of the measured or the given rate.
+#[derive(Clone, Copy)]
+pub(super) struct SkewedPartition {
+    pub(super) index: i32,
+    pub(super) share: f64,
+    pub(super) records_per_second: f64,
+}
+
+/// What limits the size of a topic.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Retention {
+    /// At least one of the limits exists. `bytes` applies to each partition.
+    Limited {
+        seconds: Option<f64>,
+        bytes: Option<f64>,
+    },
+    Compacted,
+    Unlimited,
+    Unknown,
+}
+
+impl Input {
+    /// The value of a flag, or else `other` from `source`.
+    pub(super) fn new(
+        quantity: Quantity,
+        flag: Option<f64>,
+        other: Figure,
+        source: Source,
+    ) -> Self {
+        Self {
+            quantity,
+            value: flag.map_or(other, Figure::exact),
+            source: flag.map_or(source, |_| Source::Given),
+        }
+    }
+
+    fn or_default(quantity: Quantity, flag: Option<f64>, default: f64) -> Self {
+        Self::new(quantity, flag, Figure::exact(default), Source::Default)
+    }
+
+    fn given(quantity: Quantity, flag: Option<f64>) -> Self {
+        Self::new(quantity, flag, Figure::UNKNOWN, Source::Given)
+    }
+}
+
+impl Plan {
+    pub(super) fn from_flags(args: &CapacityArgs) -> Self {
+        let inputs = [
+            Input::given(RATE, args.records_per_second),
+            Input::given(RECORD_SIZE, args.record_size),
+            Input::or_default(RATIO, args.compression_ratio, 1.0),
+            Input::or_default(RETENTION, args.retention, DEFAULT_RETENTION_SECONDS),
+            Input::or_default(REPLICAS, args.replicas, DEFAULT_REPLICAS),
+            Input::or_default(GROUPS, args.groups, 1.0),
+        ];
+        let [rate, size, ratio, retention, replicas, groups] = inputs.each_ref().map(|it| it.value);
+        let load = Load {
+            records_per_second: rate,
+            record_bytes: size,
+            stored_record_bytes: size / ratio,
+            replicas,
+            groups,
+        };
+        let needs = load.needs(load.compressed() * retention);
+        let mut plan = Self::new(args, inputs.into(), needs, args.backlog.into(), rate);
+        plan.partitions = args.consumer_capacity.map(|it| model::partitions(rate, it));
+        plan
+    }
+
+    /// Adds the inputs that are the same for all topics. `arriving` is the rate of the topics in
+    /// which a group is `behind`.
+    pub(super) fn new(
+        args: &CapacityArgs,
+        mut inputs: Vec<Input>,
+        needs: Needs,
+        behind: Figure,
+        arriving: Figure,
+    ) -> Self {
+        let occupancy = args.disk_occupancy;
+        inputs.push(Input::or_default(
+            OCCUPANCY,
+            occupancy,
+            DEFAULT_DISK_OCCUPANCY,
+        ));
+        if args.consumer_capacity.is_some() {
+            inputs.push(Input::given(CONSUMER_CAPACITY, args.consumer_capacity));
+        }
+        if args.group_capacity.is_some() {
+            inputs.push(Input::given(GROUP_CAPACITY, args.group_capacity));
+            inputs.push(Input::new(BACKLOG, args.backlog, behind, Source::Measured));
+        }
+        let backlog = args.group_capacity.map(|group_capacity| Backlog {
+            records: behind,
+            arriving_per_second: arriving,
+            group_capacity,
+        });
+        Self {
+            inputs,
+            needs,
+            disk_occupancy: occupancy.unwrap_or(DEFAULT_DISK_OCCUPANCY),
+            consumer_capacity: args.consumer_capacity,
+            partitions: None,
+            backlog,
+            measurement: None,
+        }
+    }
+
+    /// The bytes of all disks together.
+    pub(super) fn disk_bytes(&self) -> Figure {
+        self.needs.all_copies / Figure::exact(self.disk_occupancy)
+    }
+}

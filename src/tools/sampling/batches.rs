@@ -1,0 +1,254 @@
+//! Reads a bounded sample of the batches that were written between two samples, for the size of
+//! records, their compression, and the share of transaction markers.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
+
+use kafka_protocol::messages::FetchRequest;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+
+use super::super::names::topic_name;
+use super::gaps::{Gaps, Subject};
+use super::link::Query;
+use super::sample::Sample;
+use crate::client::{ClientError, Connection};
+use crate::protocol::records::batch::{Batch, Batches};
+use crate::protocol::records::record::Records;
+
+/// The last version of Fetch with the names of topics.
+const FETCH_WITH_NAMES: i16 = 12;
+
+const PARTITIONS_OF_TOPIC_MAX: usize = 8;
+const PARTITIONS_OF_BROKER_MAX: usize = 1000;
+const FETCHES_MAX: usize = 4;
+const FETCH_BYTES_MAX: i32 = 8 << 20;
+const PARTITION_BYTES_MAX: i32 = 1 << 20;
+
+/// The limit for one decompressed batch, and that after which no further batch of a partition is
+/// decompressed.
+const BATCH_RAW_BYTES_MAX: u64 = 64 << 20;
+const PARTITION_RAW_BYTES_MAX: f64 = 8e6;
+
+/// Sums over batches. For a topic, each partition is scaled to all that was written to it.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct BatchSample {
+    /// The records and the transaction markers.
+    pub(crate) offsets: f64,
+    pub(crate) records: f64,
+    /// The bytes of keys, values and headers before compression.
+    pub(crate) raw_bytes: f64,
+    /// The bytes in the log, including the headers of batches and the markers.
+    pub(crate) stored_bytes: f64,
+}
+
+/// The new records of a partition.
+struct Range {
+    topic: String,
+    index: i32,
+    from: i64,
+    records: i64,
+}
+
+/// The partitions to read from one broker, the most important first.
+#[derive(Default)]
+pub(super) struct BatchesQuery(Vec<Range>);
+
+/// The topic of each partition that was read, with its sums or its error code.
+pub(super) struct BatchesRead(Vec<(String, Result<BatchSample, i16>)>);
+
+impl BatchesQuery {
+    /// The query for each leader. The busiest partition of each topic comes before all others.
+    pub(super) fn by_leader(
+        earlier: &Sample,
+        later: &Sample,
+        is_selected: impl Fn(&str) -> bool,
+    ) -> HashMap<i32, Self> {
+        let mut ranked = Vec::new();
+        for (name, topic) in later.topics.iter().filter(|(name, _)| is_selected(name)) {
+            let old = earlier.topics.get(name).filter(|old| old.id == topic.id);
+            let ranges = topic.partitions.iter().filter_map(|(index, partition)| {
+                let (from, to) = (old?.partitions.get(index)?.offsets?, partition.offsets?);
+                let range = Range {
+                    topic: name.clone(),
+                    index: *index,
+                    from: from.end.max(to.start),
+                    records: to.end - from.end,
+                };
+                (range.from < to.end).then_some((partition.leader?, range))
+            });
+            let mut ranges: Vec<(i32, Range)> = ranges.collect();
+            ranges.sort_by_key(|(_, range)| Reverse(range.records));
+            ranked.extend(ranges.into_iter().take(PARTITIONS_OF_TOPIC_MAX).enumerate());
+        }
+        ranked.sort_by_key(|(rank, (_, range))| (*rank, Reverse(range.records)));
+        let mut queries: HashMap<i32, Self> = HashMap::new();
+        for (_, (leader, range)) in ranked {
+            let query = queries.entry(leader).or_default();
+            if query.0.len() < PARTITIONS_OF_BROKER_MAX {
+                query.0.push(range);
+            }
+        }
+        queries
+    }
+}
+
+impl Query for BatchesQuery {
+    type Answer = BatchesRead;
+
+    async fn ask(&self, connection: &mut Connection) -> Result<BatchesRead, ClientError> {
+        let mut unread: Vec<&Range> = self.0.iter().collect();
+        let mut read = Vec::new();
+        // A full response has nothing for the remaining partitions.
+        for _ in 0..FETCHES_MAX {
+            if unread.is_empty() {
+                break;
+            }
+            let request = fetch_request(&unread);
+            for topic in connection
+                .call_up_to(&request, FETCH_WITH_NAMES)
+                .await?
+                .responses
+            {
+                for data in topic.partitions {
+                    let bytes = data.records.unwrap_or_default();
+                    let key = (topic.topic.as_str(), data.partition_index);
+                    let at = unread
+                        .iter()
+                        .position(|it| (it.topic.as_str(), it.index) == key);
+                    let has_batch = Batches::new(&bytes).next().is_some();
+                    let Some(at) = at.filter(|_| has_batch || data.error_code != 0) else {
+                        continue;
+                    };
+                    let range = unread.remove(at);
+                    let result = match data.error_code {
+                        0 => Ok(sum_batches(&bytes, range.records)),
+                        code => Err(code),
+                    };
+                    read.push((range.topic.clone(), result));
+                }
+            }
+        }
+        Ok(BatchesRead(read))
+    }
+}
+
+fn fetch_request(ranges: &[&Range]) -> FetchRequest {
+    let topics = ranges.iter().map(|range| {
+        let partition = FetchPartition::default()
+            .with_partition(range.index)
+            .with_fetch_offset(range.from)
+            .with_partition_max_bytes(PARTITION_BYTES_MAX);
+        FetchTopic::default()
+            .with_topic(topic_name(&range.topic))
+            .with_partitions(vec![partition])
+    });
+    FetchRequest::default()
+        .with_max_bytes(FETCH_BYTES_MAX)
+        .with_topics(topics.collect())
+}
+
+impl BatchesRead {
+    pub(super) fn add_to(self, topics: &mut BTreeMap<String, BatchSample>, gaps: &mut Gaps) {
+        for (topic, result) in self.0 {
+            match result {
+                Ok(sums) => topics.entry(topic).or_default().add(sums, 1.0),
+                Err(code) => gaps.add_error(Subject::Batches, code, &topic),
+            }
+        }
+    }
+}
+
+impl BatchSample {
+    fn add(&mut self, other: Self, weight: f64) {
+        self.offsets += other.offsets * weight;
+        self.records += other.records * weight;
+        self.raw_bytes += other.raw_bytes * weight;
+        self.stored_bytes += other.stored_bytes * weight;
+    }
+}
+
+/// Sums the batches up to the first that cannot be read, and scales the sums to `offsets`.
+fn sum_batches(bytes: &[u8], offsets: i64) -> BatchSample {
+    let mut sums = BatchSample::default();
+    for batch in Batches::new(bytes).map_while(|batch| measure(&batch.ok()?)) {
+        sums.add(batch, 1.0);
+        if sums.raw_bytes >= PARTITION_RAW_BYTES_MAX {
+            break;
+        }
+    }
+    let mut scaled = BatchSample::default();
+    scaled.add(sums, offsets as f64 / sums.offsets.max(1.0));
+    scaled
+}
+
+fn measure(batch: &Batch<'_>) -> Option<BatchSample> {
+    let mut sums = BatchSample {
+        stored_bytes: batch.bytes().len() as f64,
+        ..BatchSample::default()
+    };
+    if batch.header.is_control() {
+        sums.offsets = 1.0;
+        return Some(sums);
+    }
+    let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+    let records = Records::decompress(batch, BATCH_RAW_BYTES_MAX).ok()?;
+    for record in records.iter() {
+        let record = record.ok()?;
+        let headers = record
+            .headers()
+            .map(|(key, value)| key.len() + length(value));
+        sums.raw_bytes +=
+            (length(record.key) + length(record.value) + headers.sum::<usize>()) as f64;
+        sums.records += 1.0;
+    }
+    sums.offsets = sums.records;
+    Some(sums)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::testkit::Story;
+    use super::*;
+    use crate::protocol::records::build::BatchBuilder;
+    use crate::protocol::records::compress::Codec;
+
+    fn batch(mut builder: BatchBuilder, records: usize) -> Vec<u8> {
+        for _ in 0..records {
+            builder.append(0, Some(&[0; 10]), Some(&[0; 990]), &[]);
+        }
+        builder.build().unwrap()
+    }
+
+    #[test]
+    fn markers_are_stored_but_are_no_records_and_a_cut_batch_is_ignored() {
+        let data = batch(BatchBuilder::new(0).compression(Codec::Gzip.into()), 4);
+        let marker = batch(BatchBuilder::new(4).control(), 1);
+        let bytes = [&data[..], &marker, &data[..70]].concat();
+        let expected = BatchSample {
+            offsets: 50.0,
+            records: 40.0,
+            raw_bytes: 40_000.0,
+            stored_bytes: 10.0 * (data.len() + marker.len()) as f64,
+        };
+        assert_eq!(sum_batches(&bytes, 50), expected);
+        assert_eq!(sum_batches(&[0xff; 100], 50), BatchSample::default());
+    }
+
+    #[test]
+    fn the_sample_is_bounded_and_begins_with_the_busiest_partition_of_each_topic() {
+        let mut story = Story::new();
+        let earlier = story
+            .create("busy", 31)
+            .create("slow", 1)
+            .create("idle", 1)
+            .sample();
+        for index in 0..31 {
+            story.write("busy", index, 100 + i64::from(index), 1);
+        }
+        let later = story.write("slow", 0, 1, 1).sample();
+        let queries = BatchesQuery::by_leader(&earlier, &later, |_| true);
+        let ranges = queries[&1].0.iter().map(|it| (it.topic.as_str(), it.index));
+        let expected = [("busy", 30), ("slow", 0), ("busy", 27), ("busy", 24)];
+        assert_eq!(Vec::from_iter(ranges), expected);
+    }
+}

@@ -1,0 +1,82 @@
+//! The reasons why a sample lacks something, with one line for each reason.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::super::columns::printable;
+use crate::protocol::error::ErrorCode;
+
+/// The number of names in a line.
+const NAMES_MAX: usize = 3;
+
+/// Each reason with the names of what it concerns.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Gaps(BTreeMap<String, BTreeSet<String>>);
+
+impl Gaps {
+    pub(crate) fn add(&mut self, reason: &str, name: &str) {
+        let names = self.0.entry(reason.to_owned()).or_default();
+        names.insert(name.to_owned());
+    }
+
+    /// Records that an error code has left `subject` unknown, or the permission that is missing.
+    pub(super) fn add_error(&mut self, subject: Subject, code: i16, name: &str) {
+        let (unknown, permission) = subject.unknown_and_permission();
+        let code = ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError);
+        if code == ErrorCode::ClusterAuthorizationFailed {
+            let reason = "no permission Describe on the cluster: bytes and reassignments unknown";
+            self.0.entry(reason.to_owned()).or_default();
+        } else if code.name().ends_with("AUTHORIZATION_FAILED") {
+            self.add(
+                &format!("{unknown} unknown, no permission {permission}"),
+                name,
+            );
+        } else {
+            self.add(&format!("{unknown} unknown, {}", code.name()), name);
+        }
+    }
+
+    /// The lines, which are safe to print.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let line = |(reason, names): (&String, &BTreeSet<String>)| {
+            let first: Vec<String> = names
+                .iter()
+                .take(NAMES_MAX)
+                .map(|it| printable(it))
+                .collect();
+            match names.len() - first.len() {
+                _ if names.is_empty() => reason.clone(),
+                0 => format!("{reason}: {}", first.join(", ")),
+                more => format!("{reason}: {} and {more} more", first.join(", ")),
+            }
+        };
+        self.0.iter().map(line).collect()
+    }
+}
+
+/// What a request reads.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Subject {
+    Partitions,
+    Options,
+    Offsets,
+    Sizes,
+    Groups,
+    Lag,
+    Reassignments,
+    Batches,
+}
+
+impl Subject {
+    fn unknown_and_permission(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Partitions => ("partitions", "Describe on topic"),
+            Self::Options => ("minimum ISR and retention", "DescribeConfigs on topic"),
+            Self::Offsets => ("offsets", "Describe on topic"),
+            Self::Sizes => ("sizes", "Describe on the cluster"),
+            Self::Groups => ("groups", "Describe on the cluster"),
+            Self::Lag => ("lag", "Describe on group"),
+            Self::Reassignments => ("reassignments", "Describe on the cluster"),
+            Self::Batches => ("record size", "Read on topic"),
+        }
+    }
+}

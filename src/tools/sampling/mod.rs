@@ -1,0 +1,23 @@
+//! Reads the state of a whole cluster through Kafka's protocol, and changes nothing in it.
+//!
+//! - `sample`: the state at one moment.
+//! - `gaps`: why a sample lacks something.
+//! - `sampler`: takes samples, from all brokers at the same time.
+//! - `link`: a connection whose failure delays one sample at most.
+//! - `layout`: the requests for brokers, topics, their options and reassignments.
+//! - `logs`: the requests to each broker for offsets and sizes.
+//! - `groups`: the requests to each broker for groups and their offsets.
+//! - `batches`: reads some batches, for the size of records and their compression.
+//! - `traffic`: what was written between two samples.
+
+pub(super) mod batches;
+pub(super) mod gaps;
+mod groups;
+mod layout;
+mod link;
+mod logs;
+pub(super) mod sample;
+pub(super) mod sampler;
+#[cfg(test)]
+pub(super) mod testkit;
+pub(super) mod traffic;

@@ -1,0 +1,119 @@
+//! The state of a cluster at one moment. `None` stands for what could not be read.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use uuid::Uuid;
+
+use super::super::figure::Figure;
+use super::gaps::Gaps;
+
+/// The state of a cluster. Names are as clients have chosen them, and not safe to print.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Sample {
+    pub(crate) brokers: BTreeMap<i32, BrokerState>,
+    pub(crate) topics: BTreeMap<String, Topic>,
+    pub(crate) groups: BTreeMap<String, Group>,
+    /// Whether a coordinator has not listed its groups.
+    pub(crate) lacks_groups: bool,
+    pub(crate) disks: Vec<Disk>,
+    pub(crate) gaps: Gaps,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum BrokerState {
+    Reachable,
+    /// The cluster lists the broker, but a request to it has failed for this reason.
+    Unreachable(String),
+    /// The broker is fenced, or has replicas without being registered.
+    Missing,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Topic {
+    pub(crate) id: Uuid,
+    pub(crate) is_internal: bool,
+    pub(crate) config: Option<TopicConfig>,
+    pub(crate) partitions: BTreeMap<i32, Partition>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct TopicConfig {
+    pub(crate) min_insync_replicas: usize,
+    /// `None` if no records are deleted for their age.
+    pub(crate) retention_seconds: Option<f64>,
+    /// The limit of each partition; `None` if no records are deleted for their size.
+    pub(crate) retention_bytes: Option<f64>,
+    pub(crate) is_compacted: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Partition {
+    /// `None` if the partition is offline.
+    pub(crate) leader: Option<i32>,
+    pub(crate) replicas: Vec<i32>,
+    pub(crate) isr: Vec<i32>,
+    /// The replicas that a reassignment adds, and those that it removes. Both are among `replicas`.
+    pub(crate) adding: Vec<i32>,
+    pub(crate) removing: Vec<i32>,
+    pub(crate) offsets: Option<Offsets>,
+    /// The bytes in the log of the leader.
+    pub(crate) size: Option<f64>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Offsets {
+    pub(crate) start: i64,
+    /// The high watermark.
+    pub(crate) end: i64,
+    pub(crate) read_at: Instant,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Group {
+    pub(crate) state: String,
+    /// The committed offsets by topic and partition.
+    pub(crate) committed: Option<BTreeMap<String, Vec<(i32, i64)>>>,
+    pub(crate) read_at: Instant,
+}
+
+/// The file system of a log directory.
+#[derive(Clone, Debug)]
+pub(crate) struct Disk {
+    pub(crate) broker: i32,
+    pub(crate) path: String,
+    pub(crate) total_bytes: f64,
+    /// The share that is not free.
+    pub(crate) occupancy: f64,
+}
+
+impl Sample {
+    pub(super) fn partition_mut(&mut self, topic: &str, index: i32) -> Option<&mut Partition> {
+        self.topics.get_mut(topic)?.partitions.get_mut(&index)
+    }
+
+    /// The lag of a group in each partition for which it has an offset, as kafka-consumer-groups
+    /// computes it. Offsets of deleted topics are left out.
+    pub(crate) fn lags<'a>(
+        &'a self,
+        group: &'a Group,
+    ) -> impl Iterator<Item = (&'a str, i32, Figure)> {
+        let topics = group.committed.iter().flatten();
+        topics.flat_map(|(name, offsets)| {
+            let topic = self.topics.get(name);
+            offsets.iter().filter_map(move |(index, committed)| {
+                let offsets = topic?.partitions.get(index)?.offsets;
+                // The commit may be newer than the end, which another broker has reported.
+                let lag = offsets.map(|it| it.end.saturating_sub(*committed).max(0) as f64);
+                Some((name.as_str(), *index, lag.into()))
+            })
+        })
+    }
+}
+
+impl Topic {
+    /// The bytes of one copy.
+    pub(crate) fn size(&self) -> Figure {
+        self.partitions.values().map(|it| it.size.into()).sum()
+    }
+}

@@ -1,0 +1,210 @@
+//! Takes samples of a cluster. The number of requests depends only on the number of brokers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::{join, join_all, select_ok};
+
+use super::super::columns::printable;
+use super::super::session::ClientProperties;
+use super::batches::{BatchSample, BatchesQuery};
+use super::groups::{Groups, GroupsQuery};
+use super::layout::{LayoutReader, ReassignmentsQuery, add_reassignments};
+use super::link::{Address, Connector, Link};
+use super::logs::{Logs, LogsQuery};
+use super::sample::{BrokerState, Sample};
+use crate::client::{ClientError, Connection};
+
+/// How to reach a cluster.
+pub(crate) struct Access<'a> {
+    pub(crate) bootstrap_servers: &'a str,
+    /// The file with the properties of the client.
+    pub(crate) command_config: Option<&'a str>,
+    pub(crate) client_id: &'a str,
+    /// The limit for one request, unless the file has `request.timeout.ms`.
+    pub(crate) timeout: Duration,
+}
+
+pub(crate) struct Sampler {
+    connector: Connector,
+    bootstrap: Vec<Address>,
+    layout: LayoutReader,
+    /// The connection on which the layout is read.
+    source: Option<(Address, Connection)>,
+    /// A second connection to the same broker, for the request that depends on the controller.
+    forwarding: Option<Link>,
+    brokers: BTreeMap<i32, BrokerLinks>,
+}
+
+/// A coordinator may delay its responses while a replica of its log is frozen. With a connection
+/// of their own, these responses do not make a working broker look unreachable.
+struct BrokerLinks {
+    logs: Link,
+    groups: Link,
+}
+
+impl Sampler {
+    /// Checks the addresses and reads the properties, but does not connect yet.
+    pub(crate) fn new(access: &Access<'_>) -> Result<Self, String> {
+        let options = ClientProperties::read(access.command_config).and_then(|mut properties| {
+            let timeout_ms = access.timeout.as_millis().to_string();
+            properties.merge("request.timeout.ms", None, &timeout_ms);
+            properties.cluster_options(access.bootstrap_servers, access.client_id)
+        });
+        let options = options.map_err(|why| format!("--command-config: {why}"))?;
+        let bootstrap = options.bootstrap_addresses();
+        let bootstrap = bootstrap.map_err(|why| format!("--bootstrap-server: {why}"))?;
+        if bootstrap.is_empty() {
+            return Err("--bootstrap-server: the list of host:port is empty".to_owned());
+        }
+        Ok(Self {
+            connector: Connector::new(options),
+            bootstrap,
+            layout: LayoutReader::default(),
+            source: None,
+            forwarding: None,
+            brokers: BTreeMap::new(),
+        })
+    }
+
+    /// Takes a sample. Fails, with a printable reason, only if no broker describes the cluster.
+    pub(crate) async fn sample(&mut self) -> Result<Sample, String> {
+        let layout = Box::pin(self.read_layout()).await;
+        let (source, mut sample) = layout.map_err(|error| printable(&error.to_string()))?;
+        self.forwarding.take_if(|link| *link.address() != source);
+        let forwarding = self.forwarding.get_or_insert_with(|| Link::new(source));
+        let connector = &self.connector;
+        let mut queries = LogsQuery::by_leader(&sample);
+        let answers = self.brokers.iter_mut().map(|(id, links)| {
+            let logs = links
+                .logs
+                .ask(connector, queries.remove(id).unwrap_or_default());
+            let groups = links.groups.ask(connector, GroupsQuery);
+            Box::pin(async move { (*id, join(logs, groups).await) })
+        });
+        let reassignments = Box::pin(forwarding.ask(connector, ReassignmentsQuery));
+        let (answers, reassignments) = join(join_all(answers), reassignments).await;
+        for (id, (logs, groups)) in answers {
+            add_answers(&mut sample, id, logs, groups.ok());
+        }
+        match reassignments {
+            Ok(listed) => add_reassignments(&mut sample, &listed),
+            Err(_) => sample
+                .gaps
+                .add("reassignments unknown, no response", "the controller"),
+        }
+        // The groups in an offline partition have no coordinator that could list them.
+        let offsets_topic = sample.topics.get("__consumer_offsets");
+        let mut partitions = offsets_topic.iter().flat_map(|it| it.partitions.values());
+        sample.lacks_groups |= partitions.any(|it| it.leader.is_none());
+        Ok(sample)
+    }
+
+    /// Reads some of the batches that were written to each topic between two samples.
+    pub(crate) async fn batches(
+        &mut self,
+        earlier: &Sample,
+        later: &mut Sample,
+        is_selected: impl Fn(&str) -> bool,
+    ) -> BTreeMap<String, BatchSample> {
+        let connector = &self.connector;
+        let mut queries = BatchesQuery::by_leader(earlier, later, is_selected);
+        let asked = self.brokers.iter_mut().filter_map(|(id, links)| {
+            let query = queries.remove(id)?;
+            Some(async move { (*id, links.logs.ask(connector, query).await) })
+        });
+        let mut topics = BTreeMap::new();
+        for (id, answer) in join_all(asked).await {
+            match answer {
+                Ok(batches) => batches.add_to(&mut topics, &mut later.gaps),
+                Err(_) => later
+                    .gaps
+                    .add("batches not read, no response", &format!("broker {id}")),
+            }
+        }
+        topics
+    }
+
+    /// Reads the layout from the same broker as before, or else from the first that responds.
+    /// Returns the address of this broker too.
+    async fn read_layout(&mut self) -> Result<(Address, Sample), ClientError> {
+        let known = self
+            .brokers
+            .values()
+            .map(|it| it.logs.address())
+            .chain(&self.bootstrap);
+        let mut untried: BTreeSet<Address> = known.cloned().collect();
+        self.source
+            .take_if(|(_, connection)| connection.is_closed());
+        loop {
+            let (address, mut connection) = match self.source.take() {
+                Some(source) => source,
+                None => first_to_respond(&self.connector, &untried).await?,
+            };
+            untried.remove(&address);
+            match self.layout.read(&mut connection).await {
+                Ok((sample, live)) => {
+                    self.brokers
+                        .retain(|id, links| live.get(id) == Some(links.logs.address()));
+                    for (id, address) in live {
+                        self.brokers.entry(id).or_insert_with(|| BrokerLinks {
+                            logs: Link::new(address.clone()),
+                            groups: Link::new(address),
+                        });
+                    }
+                    self.source = Some((address.clone(), connection));
+                    return Ok((address, sample));
+                }
+                Err(error) if untried.is_empty() => return Err(error),
+                Err(error) => self.fail_links(&address, &error),
+            }
+        }
+    }
+
+    /// Keeps the present sample from waiting a second time for the broker at this address.
+    fn fail_links(&mut self, address: &Address, error: &ClientError) {
+        for links in self
+            .brokers
+            .values_mut()
+            .filter(|it| it.logs.address() == address)
+        {
+            links
+                .logs
+                .fail(&self.connector, LogsQuery::default(), error);
+            links.groups.fail(&self.connector, GroupsQuery, error);
+        }
+    }
+}
+
+fn add_answers(sample: &mut Sample, id: i32, logs: Result<Logs, String>, groups: Option<Groups>) {
+    sample.lacks_groups |= groups.is_none();
+    match groups {
+        Some(groups) => groups.add_to(sample, id),
+        None if logs.is_ok() => sample
+            .gaps
+            .add("groups unknown, no response", &format!("broker {id}")),
+        None => {}
+    }
+    let state = match logs {
+        Ok(logs) => {
+            logs.add_to(sample, id);
+            BrokerState::Reachable
+        }
+        Err(reason) => BrokerState::Unreachable(reason),
+    };
+    sample.brokers.insert(id, state);
+}
+
+/// Connects to all addresses at the same time, of which there is at least one.
+async fn first_to_respond(
+    connector: &Connector,
+    addresses: &BTreeSet<Address>,
+) -> Result<(Address, Connection), ClientError> {
+    let attempts = addresses.iter().map(|address| {
+        Box::pin(async move {
+            let opened = connector.open(address).await;
+            opened.map(|connection| (address.clone(), connection))
+        })
+    });
+    Ok(select_ok(attempts).await?.0)
+}
