@@ -58,6 +58,8 @@ enum Command {
     /// Compare copies of the metadata, and rebuild a quorum that has lost its majority or was divided.
     #[command(subcommand)]
     Quorum(quorum::QuorumCommand),
+    /// Show the busiest partitions and topics, the lag of groups, and what is out of sync.
+    Top(tools::top::TopArgs),
     /// Compute traffic and storage from a load, or from what a running cluster receives.
     Capacity(Box<tools::capacity::CapacityArgs>),
     /// Print the reference of all options as Markdown.
@@ -76,6 +78,7 @@ pub(crate) fn run() -> ExitCode {
         Some(Command::Setup(args)) => return set_up(&args),
         Some(Command::Health(args)) => return check_health(&args),
         Some(Command::Quorum(command)) => return repair_quorum(command),
+        Some(Command::Top(args)) => return tools::top::run(&args),
         Some(Command::Capacity(args)) => return tools::capacity::run(&args),
         Some(Command::Options) => return print_page(&options_as_markdown()),
         Some(Command::Metrics) => return print_page(&metrics_as_markdown()),

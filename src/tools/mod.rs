@@ -34,6 +34,7 @@ mod record_format;
 mod sampling;
 mod session;
 mod tool;
+pub(crate) mod top;
 mod topics;
 mod units;
 mod values;

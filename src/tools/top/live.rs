@@ -1,0 +1,144 @@
+//! The live view. Samples are taken beside the handling of keys and signals, so a request that
+//! hangs delays neither.
+
+use std::io;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use crossterm::event::{self, Event};
+use futures_util::future::select_all;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::mpsc;
+
+use super::super::sampling::sample::Sample;
+use super::super::sampling::sampler::Sampler;
+use super::controls::{Controls, Request, Scrolling};
+use super::monitor::Monitor;
+use super::screen;
+use super::tables::Overview;
+use super::terminal::Terminal;
+use crate::os::{clock, tasks};
+
+/// The latest time for the first rates, and the time between two checks for a late sample.
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The number of keys that can wait to be handled.
+const EVENTS_MAX: usize = 64;
+
+/// Shows the cluster until a key or a signal ends the view. Fails if the first sample does, which
+/// points to a wrong address or login.
+pub(super) async fn run(
+    sampler: Sampler,
+    interval: Duration,
+    monitor: Monitor,
+    controls: Controls,
+) -> Result<ExitCode, String> {
+    let signalled = stop_signal().map_err(|why| format!("signals cannot be handled: {why}"))?;
+    let mut terminal = Terminal::enter().map_err(terminal_failed)?;
+    let events = read_events().map_err(terminal_failed)?;
+    let (sender, samples) = mpsc::channel(1);
+    let inputs = Inputs {
+        events,
+        samples,
+        interval,
+    };
+    tokio::select! {
+        biased;
+        code = signalled => Ok(code),
+        shown = show(&mut terminal, inputs, monitor, controls) => shown.map(|()| ExitCode::SUCCESS),
+        () = Box::pin(take_samples(sampler, interval, sender)) => Ok(ExitCode::SUCCESS),
+    }
+}
+
+struct Inputs {
+    events: mpsc::Receiver<io::Result<Event>>,
+    samples: mpsc::Receiver<Result<Sample, String>>,
+    interval: Duration,
+}
+
+async fn show(
+    terminal: &mut Terminal,
+    mut inputs: Inputs,
+    mut monitor: Monitor,
+    mut controls: Controls,
+) -> Result<(), String> {
+    let mut overview = Overview::new(&monitor, controls.selection);
+    let mut sampled_at = clock::now();
+    let mut scrolling = Scrolling::default();
+    loop {
+        // Keys that repeat faster than the screen is drawn must not pile up.
+        if inputs.events.is_empty() {
+            let age = clock::now().duration_since(sampled_at);
+            let overdue = Some(age).filter(|age| *age > inputs.interval + SECOND);
+            let frame = screen::render(&overview, controls, overdue, terminal.size());
+            scrolling = frame.scrolling;
+            terminal.draw(frame.lines).map_err(terminal_failed)?;
+        }
+        tokio::select! {
+            biased;
+            Some(event) = inputs.events.recv() => {
+                let selection = controls.selection;
+                let request = match event.map_err(terminal_failed)?.as_key_press_event() {
+                    Some(key) => controls.press(key, scrolling),
+                    None => Some(Request::Repaint),
+                };
+                match request {
+                    Some(Request::Quit) => return Ok(()),
+                    Some(Request::Repaint) => terminal.forget_screen(),
+                    None if selection == controls.selection => {}
+                    None => overview = Overview::new(&monitor, controls.selection),
+                }
+            }
+            Some(sampled) = inputs.samples.recv() => {
+                monitor.update(if monitor.sample.is_none() { Ok(sampled?) } else { sampled });
+                overview = Overview::new(&monitor, controls.selection);
+                sampled_at = clock::now();
+            }
+            () = clock::sleep(SECOND) => {}
+        }
+    }
+}
+
+async fn take_samples(
+    mut sampler: Sampler,
+    interval: Duration,
+    samples: mpsc::Sender<Result<Sample, String>>,
+) {
+    let mut period = interval.min(SECOND);
+    loop {
+        let started = clock::now();
+        if samples.send(sampler.sample().await).await.is_err() {
+            return;
+        }
+        // A cluster that answers slowly gets a pause as well.
+        clock::sleep_until((started + period).max(clock::now() + period / 2)).await;
+        period = interval;
+    }
+}
+
+/// Reads keys and changes of the size in a thread, which ends with the process.
+fn read_events() -> io::Result<mpsc::Receiver<io::Result<Event>>> {
+    let (sender, events) = mpsc::channel(EVENTS_MAX);
+    tasks::spawn_thread(
+        "keys",
+        move || while sender.blocking_send(event::read()).is_ok() {},
+    )?;
+    Ok(events)
+}
+
+/// Installs the handlers at once. The future returns the exit code that shells use for the signal.
+fn stop_signal() -> io::Result<impl Future<Output = ExitCode>> {
+    let mut waits = Vec::new();
+    for number in [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGQUIT] {
+        let mut handler = signal(SignalKind::from_raw(number))?;
+        waits.push(Box::pin(async move {
+            handler.recv().await;
+            u8::try_from(128 + number).map_or(ExitCode::FAILURE, ExitCode::from)
+        }));
+    }
+    Ok(async { select_all(waits).await.0 })
+}
+
+fn terminal_failed(why: io::Error) -> String {
+    format!("the terminal cannot be used: {why}")
+}

@@ -1,0 +1,89 @@
+//! The latest sample of a cluster, with the rates and the trends that lead up to it.
+
+use std::collections::BTreeMap;
+
+use super::super::figure::Figure;
+use super::super::sampling::sample::{Group, Sample};
+use super::super::sampling::traffic::{self, Traffic};
+use super::trend::{LagHistory, Trend};
+
+#[derive(Default)]
+pub(super) struct Monitor {
+    /// The bootstrap servers, printable.
+    pub(super) address: String,
+    pub(super) sample: Option<Sample>,
+    /// Why the last attempt to take a sample has failed.
+    pub(super) failure: Option<String>,
+    /// The traffic of each topic of the sample.
+    pub(super) traffic: Traffic,
+    /// The lag of each group of the sample.
+    pub(super) lags: BTreeMap<String, GroupLag>,
+}
+
+#[derive(Default)]
+pub(super) struct GroupLag {
+    /// The sum over the partitions; `None` if the group has committed no offset.
+    pub(super) total: Option<Figure>,
+    /// The topic and the index of the partition with the most lag.
+    pub(super) furthest_behind: Option<(String, i32)>,
+    pub(super) trend: Trend,
+    history: LagHistory,
+}
+
+impl Monitor {
+    pub(super) fn new(address: String) -> Self {
+        Self {
+            address,
+            ..Self::default()
+        }
+    }
+
+    /// The sample, unless the cluster has been unreachable since.
+    pub(super) fn current(&self) -> Option<&Sample> {
+        self.sample.as_ref().filter(|_| self.failure.is_none())
+    }
+
+    pub(super) fn update(&mut self, sampled: Result<Sample, String>) {
+        self.failure = sampled.as_ref().err().cloned();
+        let Ok(mut sample) = sampled else {
+            return;
+        };
+        let earlier = self.sample.take().unwrap_or_default();
+        self.traffic = traffic::between(&earlier, &sample, &self.traffic);
+        if sample.lacks_groups {
+            // A group whose coordinator is unreachable must not look as if it were deleted.
+            for (name, group) in earlier.groups {
+                sample.groups.entry(name).or_insert_with(|| Group {
+                    state: "?".to_owned(),
+                    committed: None,
+                    read_at: group.read_at,
+                });
+            }
+        }
+        let mut before = std::mem::take(&mut self.lags);
+        for (name, group) in &sample.groups {
+            let history = before.remove(name).unwrap_or_default().history;
+            self.lags
+                .insert(name.clone(), group_lag(&sample, group, history));
+        }
+        self.sample = Some(sample);
+    }
+}
+
+fn group_lag(sample: &Sample, group: &Group, mut history: LagHistory) -> GroupLag {
+    let lags: Vec<_> = sample.lags(group).collect();
+    let total = match group.committed {
+        None => Some(Figure::UNKNOWN),
+        Some(_) if lags.is_empty() => None,
+        Some(_) => Some(lags.iter().map(|(.., lag)| *lag).sum()),
+    };
+    history.add(group.read_at, total.and_then(Figure::complete), lags.len());
+    let behind = lags.iter().filter(|(.., lag)| lag.value() > Some(0.0));
+    let furthest = behind.min_by(|a, b| a.2.descending(b.2));
+    GroupLag {
+        total,
+        furthest_behind: furthest.map(|(topic, index, _)| ((*topic).to_owned(), *index)),
+        trend: history.trend(),
+        history,
+    }
+}
