@@ -56,6 +56,17 @@ impl Replica {
     }
 }
 
+/// The request that commits an offset of partition 0 for a group without members.
+pub fn commit_request(group: &str, topic: &str, offset: i64) -> OffsetCommitRequest {
+    let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(topic_name(topic))
+        .with_partitions(vec![partition]);
+    OffsetCommitRequest::default()
+        .with_group_id(group_id(group))
+        .with_topics(vec![topic])
+}
+
 impl Cluster {
     /// Prepares the brokers 1 to 3 and the controller 4, so that any number of brokers may fail.
     pub fn prepare_three_brokers(options: &[(&str, &str)]) -> Self {
@@ -176,13 +187,7 @@ impl Cluster {
     /// Sends a commit to one broker and returns the error code.
     #[track_caller]
     pub fn try_commit(&self, id: i32, group: &str, topic: &str, offset: i64) -> i16 {
-        let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
-        let topic = OffsetCommitRequestTopic::default()
-            .with_name(topic_name(topic))
-            .with_partitions(vec![partition]);
-        let request = OffsetCommitRequest::default()
-            .with_group_id(group_id(group))
-            .with_topics(vec![topic]);
+        let request = commit_request(group, topic, offset);
         self.connect(id).call(8, &request).topics[0].partitions[0].error_code
     }
 

@@ -8,3 +8,4 @@ mod metadata_changes_are_atomic_for_clients;
 mod prometheus_reads_the_metrics;
 mod reported_administration_bugs_are_absent;
 mod tools_match_kafka;
+mod top_and_capacity_read_a_cluster;
