@@ -8,7 +8,7 @@ use super::table::Metric;
 use crate::base::NodeId;
 use crate::config::BrokerConfig;
 use crate::os::clock;
-use crate::quorum::{QuorumCounts, QuorumView};
+use crate::quorum::{LeaderContact, QuorumCounts, QuorumView};
 
 pub(super) fn collect_quorum(
     out: &mut Exposition,
@@ -18,8 +18,14 @@ pub(super) fn collect_quorum(
 ) {
     let (position, leadership) = (quorum.position(), *quorum.leadership().borrow());
     let id = |node: Option<NodeId>| node.map_or(-1, |id| id.0);
-    out.add(Metric::QuorumState, &[&position.state.into()], 1);
-    out.set(Metric::QuorumLeader, id(leadership.leader));
+    // A voter keeps its last leader until another one is elected, which needs a majority.
+    let (state, leader) = match (quorum.leader_contact(), position.state) {
+        (LeaderContact::Current, state) => (state, leadership.leader),
+        (_, "follower") => ("unattached", None),
+        (_, state) => (state, None),
+    };
+    out.add(Metric::QuorumState, &[&state.into()], 1);
+    out.set(Metric::QuorumLeader, id(leader));
     out.set(Metric::QuorumVote, id(position.vote));
     out.set(Metric::QuorumEpoch, leadership.epoch.0);
     out.set(
