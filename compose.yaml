@@ -3,6 +3,8 @@
 # `docker compose --profile cluster up node-1 node-2 node-3`.
 # The profile `secure` has three nodes with TLS, logins and ACLs on localhost:29192, 29193 and 29194, as in
 # docs/security.md: `scripts/secrets && docker compose --profile secure up secure-1 secure-2 secure-3`.
+# The profile `monitoring` has three nodes on localhost:29292, 29293 and 29294, Prometheus on localhost:9090 and
+# Grafana on localhost:3000, as in docs/alerts.md: `docker compose --profile monitoring up grafana`.
 
 x-cluster-node: &cluster-node
   profiles: [cluster]
@@ -48,6 +50,16 @@ x-secure-options: &secure-options
   KAFKA_CONNECTIONS_MAX_REAUTH_MS: "3600000"
   KAFKA_AUTHORIZER_CLASS_NAME: org.apache.kafka.metadata.authorizer.StandardAuthorizer
   KAFKA_SUPER_USERS: User:node;User:admin
+
+x-monitored-node: &monitored-node
+  <<: *cluster-node
+  profiles: [monitoring]
+
+x-monitored-options: &monitored-options
+  <<: *cluster-options
+  CLUSTER_ID: mT3kXw0bQeuYh7Zr1pLc9A
+  KAFKA_CONTROLLER_QUORUM_VOTERS: 1@monitored-1:9093,2@monitored-2:9093,3@monitored-3:9093
+  KAFKA_HTTP_ADDRESS: ":9404"
 
 services:
   barnabas:
@@ -134,6 +146,66 @@ services:
     volumes:
       - secure-3:/var/lib/barnabas
 
+  monitored-1:
+    <<: *monitored-node
+    ports:
+      - "127.0.0.1:29292:9092"
+    environment:
+      <<: *monitored-options
+      KAFKA_NODE_ID: "1"
+      KAFKA_ADVERTISED_LISTENERS: HOST://localhost:29292,NETWORK://monitored-1:19092
+    volumes:
+      - monitored-1:/var/lib/barnabas
+
+  monitored-2:
+    <<: *monitored-node
+    ports:
+      - "127.0.0.1:29293:9092"
+    environment:
+      <<: *monitored-options
+      KAFKA_NODE_ID: "2"
+      KAFKA_ADVERTISED_LISTENERS: HOST://localhost:29293,NETWORK://monitored-2:19092
+    volumes:
+      - monitored-2:/var/lib/barnabas
+
+  monitored-3:
+    <<: *monitored-node
+    ports:
+      - "127.0.0.1:29294:9092"
+    environment:
+      <<: *monitored-options
+      KAFKA_NODE_ID: "3"
+      KAFKA_ADVERTISED_LISTENERS: HOST://localhost:29294,NETWORK://monitored-3:19092
+    volumes:
+      - monitored-3:/var/lib/barnabas
+
+  prometheus:
+    profiles: [monitoring]
+    image: prom/prometheus:v3.5.0
+    depends_on: [monitored-1, monitored-2, monitored-3]
+    ports:
+      - "127.0.0.1:9090:9090"
+    volumes:
+      - ./docker/prometheus:/etc/prometheus:ro
+      - prometheus:/prometheus
+    restart: unless-stopped
+
+  grafana:
+    profiles: [monitoring]
+    image: grafana/grafana:12.1.0
+    depends_on: [prometheus]
+    ports:
+      - "127.0.0.1:3000:3000"
+    environment:
+      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/barnabas.json
+      GF_ANALYTICS_REPORTING_ENABLED: "false"
+    volumes:
+      - ./docker/grafana/provisioning/datasources:/etc/grafana/provisioning/datasources:ro
+      - ./docker/grafana/provisioning/dashboards:/etc/grafana/provisioning/dashboards:ro
+      - ./docker/grafana/dashboards:/etc/grafana/dashboards:ro
+    restart: unless-stopped
+
 secrets:
   ca.pem:
     file: secrets/ca.pem
@@ -150,3 +222,7 @@ volumes:
   secure-1:
   secure-2:
   secure-3:
+  monitored-1:
+  monitored-2:
+  monitored-3:
+  prometheus:
