@@ -129,6 +129,18 @@ pub fn start_node_script(script: &str, broker: &Broker, arguments: &[&str]) -> R
     RunningProgram::start(script, &mut node_command(script, broker, arguments))
 }
 
+/// Reads YAML with the parser that Testcontainers for Node.js has for compose files.
+#[track_caller]
+pub fn read_yaml(file: &Path) -> serde_json::Value {
+    let program =
+        "JSON.stringify(require('yaml').parse(fs.readFileSync(0, 'utf8'), { merge: true }))";
+    let mut node = Command::new("node");
+    node.args(["--print", program])
+        .env("NODE_PATH", tools_dir().join("node/node_modules"));
+    let json = run("node", &mut node, &std::fs::read(file).unwrap(), LIMIT).expect_success();
+    serde_json::from_slice(&json.stdout).unwrap()
+}
+
 /// Runs a program of `protocol-tests/java` with the bootstrap server as its first argument.
 #[track_caller]
 pub fn run_java_source(file: &str, broker: &Broker, arguments: &[&str]) -> String {

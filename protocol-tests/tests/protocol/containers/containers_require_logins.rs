@@ -9,7 +9,7 @@ use protocol_tests::broker::free_port;
 use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::containers::docker;
 use protocol_tests::process::run;
-use protocol_tests::tools::tools_dir;
+use protocol_tests::tools::read_yaml;
 use protocol_tests::wait::{LIMIT, wait_until};
 use serde_json::Value;
 
@@ -304,17 +304,6 @@ fn start_profile(project: &mut Project, file: &Value, profile: &str, directory: 
         .filter(|(_, it)| it["profiles"][0] == profile)
         .map(start)
         .collect()
-}
-
-/// Uses the parser with which Testcontainers for Node.js reads compose files.
-fn read_yaml(file: &Path) -> Value {
-    let program =
-        "JSON.stringify(require('yaml').parse(fs.readFileSync(0, 'utf8'), { merge: true }))";
-    let mut node = Command::new("node");
-    node.args(["--print", program])
-        .env("NODE_PATH", tools_dir().join("node/node_modules"));
-    let json = run("node", &mut node, &fs::read(file).unwrap(), LIMIT).expect_success();
-    serde_json::from_slice(&json.stdout).unwrap()
 }
 
 /// The options of `docker run` for variables that are separated by white space.
