@@ -29,6 +29,7 @@ pub mod network;
 pub mod ports;
 pub mod probes;
 pub mod process;
+pub mod prometheus;
 pub mod quotas;
 pub mod random;
 pub mod recording;

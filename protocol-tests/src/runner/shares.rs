@@ -28,6 +28,8 @@ const SHARES: &[(&str, Share)] = &[
     ("clients_use_transactions", Share::OneCore),
     ("the_log_explains::partitions", Share::None),
     ("nodes_log_in_at_each_other", Share::None),
+    ("alerts_fire_for_their_faults", Share::None),
+    ("prometheus_shows_a_known_load", Share::None),
     ("transactions_survive_crashes", Share::OneCore),
     ("a_request_takes_few_instructions_and_allocations", Share::OneCore),
     ("kafka_log_directories_are_usable", Share::None),

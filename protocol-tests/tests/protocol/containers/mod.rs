@@ -4,6 +4,7 @@ mod compose_examples_of_kafka_work;
 mod containers_accept_usual_settings;
 mod containers_require_logins;
 mod image_finds_its_settings_and_data;
+mod monitored_nodes_serve_metrics;
 mod node;
 mod project;
 mod testcontainers_modules_start_the_image;

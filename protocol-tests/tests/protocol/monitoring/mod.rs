@@ -1,0 +1,7 @@
+//! The alert rules and the dashboard of `docker/`, in a real Prometheus.
+
+mod alerts_fire_for_their_faults;
+mod clients;
+mod dashboard;
+mod monitoring_files_agree;
+mod prometheus_shows_a_known_load;
