@@ -78,7 +78,7 @@ pub(crate) use storage::snapshot::{
     SnapshotId, read_bootstrap_records, write_bootstrap_records, write_initial_voters,
 };
 pub(crate) use storage::stored_voters::{StoredVoters, VoterIds};
-pub(crate) use view::{QuorumDescription, QuorumView};
+pub(crate) use view::{QuorumDescription, QuorumPosition, QuorumView};
 
 /// The running quorum of this node.
 pub(crate) struct Quorum {

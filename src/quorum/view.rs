@@ -49,6 +49,7 @@ pub(crate) struct QuorumDescription {
 /// The role of this node in the quorum and the end of its log.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct QuorumPosition {
+    pub(crate) leadership: LeaderAndEpoch,
     /// The name of the role in Kafka's metrics.
     pub(crate) state: &'static str,
     pub(crate) vote: Option<NodeId>,
@@ -179,13 +180,12 @@ impl QuorumView {
 
     /// The role of this node and the end of its log. This may wait for the disk.
     pub(crate) fn position(&self) -> QuorumPosition {
-        let (leader, own) = (
-            self.shared.leadership.borrow().leader,
-            self.shared.settings.node_id,
-        );
+        let leadership = *self.shared.leadership.borrow();
+        let own = self.shared.settings.node_id;
         let vote = self.voter.as_ref().and_then(RunningVoter::vote);
         QuorumPosition {
-            state: match leader {
+            leadership,
+            state: match leadership.leader {
                 _ if self.voter.is_none() => "observer",
                 Some(leader) if leader == own => "leader",
                 Some(_) => "follower",

@@ -8,15 +8,15 @@ use super::table::Metric;
 use crate::base::NodeId;
 use crate::config::BrokerConfig;
 use crate::os::clock;
-use crate::quorum::{LeaderContact, QuorumCounts, QuorumView};
+use crate::quorum::{LeaderContact, QuorumCounts, QuorumPosition, QuorumView};
 
 pub(super) fn collect_quorum(
     out: &mut Exposition,
-    quorum: &QuorumView,
+    (quorum, position): (&QuorumView, QuorumPosition),
     readings: &mut Readings<QuorumCounts>,
     now: Instant,
 ) {
-    let (position, leadership) = (quorum.position(), *quorum.leadership().borrow());
+    let leadership = position.leadership;
     let id = |node: Option<NodeId>| node.map_or(-1, |id| id.0);
     // A voter keeps its last leader until another one is elected, which needs a majority.
     let (state, leader) = match (quorum.leader_contact(), position.state) {
@@ -75,8 +75,7 @@ pub(super) fn collect_voters(out: &mut Exposition, quorum: &QuorumView, config: 
 }
 
 /// Standby controllers report the same as the active one, as in Kafka.
-pub(super) fn collect_controller(out: &mut Exposition, quorum: &QuorumView, node: NodeId) {
-    let is_active = quorum.leadership().borrow().leader == Some(node);
+pub(super) fn collect_controller(out: &mut Exposition, quorum: &QuorumView, is_active: bool) {
     out.set(Metric::IsActiveController, is_active);
     let image = quorum.image().borrow().image.clone();
     let (brokers, alive) = (image.brokers.sorted().len(), image.alive_brokers().count());

@@ -81,10 +81,11 @@ impl History {
         };
         let config = &options.current().config;
         let caps = Caps::from_options(config);
-        quorum::collect_quorum(out, quorum, &mut self.quorum, now);
+        let position = quorum.position();
+        quorum::collect_quorum(out, (quorum, position), &mut self.quorum, now);
         if node.roles.controller {
             quorum::collect_voters(out, quorum, config);
-            quorum::collect_controller(out, quorum, node.id);
+            quorum::collect_controller(out, quorum, position.leadership.leader == Some(node.id));
         }
 
         let replicas = node.replicas.get();
