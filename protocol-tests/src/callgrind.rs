@@ -7,8 +7,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::Broker;
+use crate::load::batch::Batch;
+use crate::load::frames::TopicIdPartition;
+use crate::load::produce::{self, ProduceLoad};
 use crate::process::run;
 use crate::tools::LIMIT;
+use crate::wire::Connection;
 
 /// Instructions and allocations of all threads of a process.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -52,6 +56,19 @@ pub fn count_warm_run(
     }
     broker.stop();
     read_profile(&profile)
+}
+
+/// The cost of a Produce of 1 KiB to a new topic on a running broker, which is stopped afterwards.
+pub fn cost_of_produce(broker: &mut Broker, topic: &str) -> ExecutionCounts {
+    const REQUESTS: u64 = 2000;
+    let topic = Connection::open(broker).create_topic(topic, 1);
+    broker.stop();
+    let partition = 0;
+    let target = vec![TopicIdPartition { topic, partition }];
+    let mut load = ProduceLoad::new(broker.port(), target, Batch::new(1024, 1));
+    (load.depth, load.requests) = (16, REQUESTS);
+    let counts = count_warm_run(broker, || produce::run(&load).map(drop)).expect("the load runs");
+    counts.cost_beyond(ExecutionCounts::default(), REQUESTS)
 }
 
 /// Returns the path of the profile, which is written when the broker stops.

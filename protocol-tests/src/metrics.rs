@@ -6,7 +6,9 @@ use std::net::{Ipv4Addr, TcpStream};
 
 use crate::Broker;
 use crate::broker::free_port;
-use crate::wait::{LIMIT, poll};
+use crate::transactions::{GROUP, find_coordinator};
+use crate::wait::{LIMIT, poll, wait_until};
+use crate::wire::{Connection, commit_request};
 
 /// The HTTP server of a node.
 #[derive(Clone, Copy, Debug)]
@@ -91,4 +93,14 @@ impl Scrape {
         let samples = self.0.iter().filter(|(series, _)| series.contains(text));
         samples.map(|(series, it)| (series.as_str(), *it)).collect()
     }
+}
+
+/// Commits an offset of partition 0 on a node that is alone, so that a group has a lag.
+#[track_caller]
+pub fn commit(client: &mut Connection, group: &str, topic: &str, offset: i64) {
+    find_coordinator(client, GROUP, group);
+    let request = commit_request(group, topic, offset);
+    wait_until("a commit is acknowledged", || {
+        client.call(8, &request).topics[0].partitions[0].error_code == 0
+    });
 }

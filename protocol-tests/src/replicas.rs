@@ -5,19 +5,18 @@ use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
-use kafka_protocol::messages::offset_commit_request::{
-    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, BrokerId, ElectLeadersRequest, FindCoordinatorRequest,
-    OffsetCommitRequest, OffsetFetchRequest,
+    OffsetFetchRequest,
 };
 use kafka_protocol::records::RecordBatchDecoder;
 
 use crate::BrokerKind;
 use crate::cluster::{Cluster, Roles, STEADY_QUORUM};
-use crate::wire::{Connection, fetch, group_id, list_offsets, produce, str_bytes, topic_name};
+use crate::wire::{
+    Connection, commit_request, fetch, group_id, list_offsets, produce, str_bytes, topic_name,
+};
 
 /// The replica id with which a client reads from any replica.
 const DEBUGGING_REPLICA: BrokerId = BrokerId(-2);
@@ -54,17 +53,6 @@ impl Replica {
         values.dedup();
         values
     }
-}
-
-/// The request that commits an offset of partition 0 for a group without members.
-pub fn commit_request(group: &str, topic: &str, offset: i64) -> OffsetCommitRequest {
-    let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
-    let topic = OffsetCommitRequestTopic::default()
-        .with_name(topic_name(topic))
-        .with_partitions(vec![partition]);
-    OffsetCommitRequest::default()
-        .with_group_id(group_id(group))
-        .with_topics(vec![topic])
 }
 
 impl Cluster {

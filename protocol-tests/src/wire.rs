@@ -9,10 +9,13 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
     ApiVersionsRequest, BrokerId, CreateTopicsRequest, FetchRequest, GroupId, ListOffsetsRequest,
-    MetadataRequest, ProduceRequest, RequestHeader, ResponseHeader, TopicName,
+    MetadataRequest, OffsetCommitRequest, ProduceRequest, RequestHeader, ResponseHeader, TopicName,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 use kafka_protocol::records::{
@@ -98,7 +101,7 @@ impl Connection {
     #[track_caller]
     pub fn call_as_client<R: Request>(
         &mut self,
-        client_id: &'static str,
+        client_id: &str,
         version: i16,
         request: &R,
     ) -> R::Response {
@@ -329,7 +332,7 @@ pub fn frame<R: Request>(version: i16, correlation_id: i32, request: &R) -> Vec<
 }
 
 pub fn frame_of_client<R: Request>(
-    client_id: &'static str,
+    client_id: &str,
     version: i16,
     correlation_id: i32,
     request: &R,
@@ -339,7 +342,7 @@ pub fn frame_of_client<R: Request>(
         .with_request_api_key(R::KEY)
         .with_request_api_version(version)
         .with_correlation_id(correlation_id)
-        .with_client_id(Some(StrBytes::from_static_str(client_id)));
+        .with_client_id(Some(str_bytes(client_id)));
     let header = header.encode(&mut bytes, R::header_version(version));
     header.expect("a header encodes");
     let request = request.encode(&mut bytes, version);
@@ -450,6 +453,17 @@ pub fn list_offsets(topic: &str, partition: i32, timestamp: i64) -> ListOffsetsR
         .with_partitions(vec![partition]);
     ListOffsetsRequest::default()
         .with_replica_id(BrokerId(-1))
+        .with_topics(vec![topic])
+}
+
+/// A commit for partition 0 by a client that is no member of the group.
+pub fn commit_request(group: &str, topic: &str, offset: i64) -> OffsetCommitRequest {
+    let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(topic_name(topic))
+        .with_partitions(vec![partition]);
+    OffsetCommitRequest::default()
+        .with_group_id(group_id(group))
         .with_topics(vec![topic])
 }
 

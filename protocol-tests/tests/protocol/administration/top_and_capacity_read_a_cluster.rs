@@ -14,10 +14,9 @@ use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::cluster::{Cluster, STEADY_QUORUM};
 use protocol_tests::group_steps::SETTINGS;
 use protocol_tests::log_dirs::utf8;
-use protocol_tests::replicas::commit_request;
 use protocol_tests::tools::{run_python_script, start_python_script};
 use protocol_tests::wait::{LIMIT, poll};
-use protocol_tests::wire::{Connection, frame, topic_name};
+use protocol_tests::wire::{Connection, commit_request, frame, topic_name};
 use serde_json::Value;
 
 /// Runs a command that must succeed, and returns its output with single spaces.

@@ -5,6 +5,7 @@ mod cluster_tools_match_kafka;
 mod clusters_lose_nothing_under_load;
 mod controller_listener_matches_kafka;
 mod health_checks_gate_restarts;
+mod metrics_show_the_cluster;
 mod mixed_clusters_replicate_both_ways;
 mod partitions_outlast_failing_replicas;
 mod quorum_is_never_split;

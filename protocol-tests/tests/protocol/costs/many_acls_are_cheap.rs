@@ -4,16 +4,12 @@ use std::fs;
 
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use protocol_tests::acls::{self, ALLOW_EVERYONE, AUTHORIZER, acl};
-use protocol_tests::callgrind::{self, ExecutionCounts};
-use protocol_tests::load::batch::Batch;
-use protocol_tests::load::frames::TopicIdPartition;
-use protocol_tests::load::produce::{self, ProduceLoad};
+use protocol_tests::callgrind::cost_of_produce;
 use protocol_tests::wire::{Connection, str_bytes};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
 const ACLS: usize = 100_000;
 const TOPIC: &str = "team-7.orders.created.version-1";
-const REQUESTS: u64 = 2000;
 
 /// A quarter of the ACLs apply to the measured topic, for other users; prefixes have many lengths.
 fn numbered_acl(number: usize) -> AclCreation {
@@ -53,17 +49,6 @@ fn time_of_start(broker: &mut Broker) -> f64 {
         / 100.0
 }
 
-fn cost_of_produce(broker: &mut Broker) -> ExecutionCounts {
-    let topic = Connection::open(broker).create_topic(TOPIC, 1);
-    broker.stop();
-    let partition = 0;
-    let target = vec![TopicIdPartition { topic, partition }];
-    let mut load = ProduceLoad::new(broker.port(), target, Batch::new(1024, 1));
-    (load.depth, load.requests) = (16, REQUESTS);
-    let counts = callgrind::count_warm_run(broker, || produce::run(&load).map(drop)).unwrap();
-    counts.cost_beyond(ExecutionCounts::default(), REQUESTS)
-}
-
 #[test]
 fn a_hundred_thousand_acls_load_within_a_second_and_add_little_to_a_produce() {
     skip_unless_barnabas!();
@@ -71,8 +56,8 @@ fn a_hundred_thousand_acls_load_within_a_second_and_add_little_to_a_produce() {
     let seconds = time_of_start(&mut secured);
     println!("{seconds} s of CPU time for a start with {ACLS} ACLs");
 
-    let with = cost_of_produce(&mut secured);
-    let without = cost_of_produce(&mut Broker::start());
+    let with = cost_of_produce(&mut secured, TOPIC);
+    let without = cost_of_produce(&mut Broker::start(), TOPIC);
     let ratio = with.instructions / without.instructions;
     println!("a Produce of 1 KiB: {with:?} with ACLs, {without:?} without; ratio {ratio:.4}");
     assert!((0.9..=1.05).contains(&ratio), "{with:?} and {without:?}");

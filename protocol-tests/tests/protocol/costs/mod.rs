@@ -5,4 +5,5 @@ mod first_record_is_served_within_60_ms;
 mod idle_broker_makes_no_system_calls;
 mod idle_connections_are_cheap;
 mod many_acls_are_cheap;
+mod metrics_are_cheap;
 mod requests_stay_within_their_cost_limits;

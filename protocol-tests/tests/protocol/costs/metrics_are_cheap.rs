@@ -1,0 +1,152 @@
+//! What metrics cost: for a request, for a scrape, while the node is idle, and in memory.
+
+use std::time::{Duration, Instant};
+
+use kafka_protocol::messages::{CreateTopicsRequest, DeleteGroupsRequest, DeleteTopicsRequest};
+use protocol_tests::bench::measure::count_system_calls;
+use protocol_tests::callgrind::cost_of_produce;
+use protocol_tests::metrics::{MetricsEndpoint, commit};
+use protocol_tests::wait::pause;
+use protocol_tests::wire::{self, Connection, group_id, topic_name};
+use protocol_tests::{Broker, skip_unless_barnabas};
+
+#[test]
+fn metrics_add_at_most_three_percent_to_a_produce() {
+    skip_unless_barnabas!();
+    let with = cost_of_produce(&mut MetricsEndpoint::start(&[]).0, "t");
+    let without = cost_of_produce(&mut Broker::start(), "t");
+    let ratio = with.instructions / without.instructions;
+    println!("a Produce of 1 KiB: {with:?} with metrics, {without:?} without; ratio {ratio:.4}");
+    assert!((1.0..=1.03).contains(&ratio), "{with:?} and {without:?}");
+    assert!(with.allocations < without.allocations + 0.5);
+}
+
+#[test]
+fn a_scrape_of_ten_thousand_partitions_takes_under_100_ms() {
+    skip_unless_barnabas!();
+    let (broker, endpoint) = MetricsEndpoint::start(&[]);
+    let mut client = Connection::open(&broker);
+    for topic in (0..100).map(|number| format!("topic-{number}")) {
+        client.create_topic(&topic, 100);
+        client.end_offset(&topic, 99);
+        client.produce(&topic, 1, &[b"value"]);
+        commit(&mut client, &topic, &topic, 0);
+    }
+    let cpu_time = || endpoint.scrape().value("process_cpu_seconds_total");
+    let readings: Vec<_> = (0..11).map(|_| cpu_time()).collect();
+    // CPU time does not depend on other load, and the least excludes background work.
+    let least = readings
+        .windows(2)
+        .map(|it| it[1] - it[0])
+        .fold(1.0, f64::min);
+    let (start, text) = (Instant::now(), endpoint.text());
+    let (lines, elapsed) = (text.lines().count(), start.elapsed());
+    println!(
+        "{least} s of CPU time, {elapsed:?} for {lines} lines of {} bytes",
+        text.len()
+    );
+    assert!(least < 0.1, "{least} s");
+    assert_eq!(endpoint.scrape().all("kafka_log_log_size").len(), 1000);
+}
+
+#[test]
+fn a_scrape_leaves_no_work_for_an_idle_node() {
+    skip_unless_barnabas!();
+    // Without heartbeats and checkpoints, nothing at all is due.
+    let hour = "3600000";
+    let (broker, endpoint) = MetricsEndpoint::start(&[
+        ("broker.heartbeat.interval.ms", "1800000"),
+        ("broker.session.timeout.ms", hour),
+        ("log.initial.task.delay.ms", hour),
+        ("replica.high.watermark.checkpoint.interval.ms", hour),
+        ("log.flush.offset.checkpoint.interval.ms", hour),
+        ("log.flush.start.offset.checkpoint.interval.ms", hour),
+        ("log.cleaner.backoff.ms", hour),
+    ]);
+    let mut client = Connection::open(&broker);
+    client.create_topic_with_leaders("t", 1);
+    client.produce("t", 1, &[b"value"]);
+    commit(&mut client, "g", "t", 0);
+    // The threads of the blocking pool end ten seconds after their last work.
+    let watched = Duration::from_secs(11);
+    pause(watched);
+    let count_after_scrape = || {
+        assert_eq!(endpoint.scrape().all("_max_lag_seconds").len(), 1);
+        pause(Duration::from_millis(500));
+        let watch = || {
+            pause(watched);
+            Ok(())
+        };
+        let (counts, ()) =
+            count_system_calls(broker.process().pid(), broker.directory(), watch).unwrap();
+        println!("{counts:?}");
+        counts.values().sum::<u64>()
+    };
+    // A stall can delay the end of a scrape or of the start, but not each time.
+    assert!((0..3).any(|_| count_after_scrape() == 0));
+}
+
+/// Creates topics, each with a client and a group of its own, scrapes them and removes them.
+fn come_and_go(broker: &Broker, endpoint: MetricsEndpoint, numbers: std::ops::Range<usize>) {
+    let names: Vec<_> = numbers.map(|number| format!("passing-{number}")).collect();
+    let mut admin = Connection::open(broker);
+    let topics = names
+        .iter()
+        .flat_map(|name| wire::create_topics(name, 1).topics);
+    let request = CreateTopicsRequest::default().with_timeout_ms(60_000);
+    admin.call(7, &request.with_topics(topics.collect()));
+    let clients = names.iter().map(|name| {
+        let mut client = Connection::open(broker);
+        client.call_as_client(name, 9, &wire::produce(name, 1, &[b"value"]));
+        commit(&mut client, name, name, 0);
+        client
+    });
+    let clients: Vec<_> = clients.collect();
+    let scrape = endpoint.scrape();
+    for label in ["topic", "consumergroup", "client_id"] {
+        assert!(
+            !scrape.all(&format!("{label}=\"passing-")).is_empty(),
+            "{label}"
+        );
+    }
+    drop(clients);
+    let groups = names.iter().map(|name| group_id(name)).collect();
+    admin.call(2, &DeleteGroupsRequest::default().with_groups_names(groups));
+    let topics = names.iter().map(|name| topic_name(name)).collect();
+    let request = DeleteTopicsRequest::default().with_timeout_ms(60_000);
+    admin.call(5, &request.with_topic_names(topics));
+    drop(admin);
+    broker.wait_until("their series have ended", || {
+        endpoint.scrape().all("passing-").is_empty()
+    });
+}
+
+#[test]
+fn series_and_memory_return_after_topics_groups_and_clients_have_gone() {
+    skip_unless_barnabas!();
+    const ROUND: usize = 500;
+    let total = std::env::var("PROTOCOL_TESTS_TOPICS").map_or(2000, |it| it.parse().unwrap());
+    let (broker, endpoint) = MetricsEndpoint::start(&[
+        ("log.segment.delete.delay.ms", "0"),
+        ("metrics.max.topics", "100"),
+        ("metrics.max.partitions", "100"),
+    ]);
+    let series = || {
+        let connections =
+            r#"kafka_server_socket_server_metrics_connection_count{listener="PLAINTEXT"}"#;
+        let all = endpoint.wait_for(connections, 0.0).0.into_keys();
+        // Series by error code come with the first such error, and stay.
+        all.filter(|it| !it.contains("error=")).collect::<Vec<_>>()
+    };
+    come_and_go(&broker, endpoint, 0..ROUND);
+    come_and_go(&broker, endpoint, ROUND..2 * ROUND);
+    let (series_before, before) = (series(), broker.resident_bytes());
+    for first in (2 * ROUND..2 * ROUND + total).step_by(ROUND) {
+        come_and_go(&broker, endpoint, first..first + ROUND);
+        println!("{first}: {} bytes resident", broker.resident_bytes());
+    }
+    assert_eq!(series(), series_before);
+    let after = broker.resident_bytes();
+    println!("{before} bytes resident before {total} topics, groups and clients, {after} after");
+    assert!(after < before + (12 << 20));
+}
