@@ -184,7 +184,7 @@ pub(crate) fn parse_address(name: &str) -> Option<IpAddr> {
     address.ok().map(|address| address.to_canonical())
 }
 
-/// Kafka stores NaN and infinity, and throttles nobody with them.
+/// Kafka stores NaN and infinity, and throttles no client with them.
 fn usable(value: f64) -> f64 {
     match value > 0.0 {
         true => value.min(UNLIMITED),

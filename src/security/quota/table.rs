@@ -3,7 +3,7 @@
 //! A rate is stored under a keyed hash of its names, so a long client id takes no memory and a
 //! look-up allocates nothing. Unused rates are removed while others are used. If clients invent
 //! names faster than that, the rates that have used the least of their quotas are removed: a new
-//! name has a new quota anyway, and nobody is throttled for the names of another.
+//! name has a new quota anyway, and no client is throttled for the names of another.
 
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::time::{Duration, Instant};

@@ -1,6 +1,6 @@
 //! Restates a certificate in a form that webpki reads, so that webpki alone builds and checks paths.
 //!
-//! webpki refuses some certificates for properties that limit nobody and that Java accepts:
+//! webpki refuses some certificates for properties that restrict nothing and that Java accepts:
 //!
 //! | property | restated as |
 //! |---|---|

@@ -3,7 +3,7 @@
 //! webpki builds and checks the path, on certificates in the form of [`super::restate`]. It lets
 //! every trusted certificate sign others, and ignores the limits in [`usage`]. So it gets only the
 //! certificates that may sign that of the peer. Any other certificate in the trust store identifies
-//! its owner and nobody else.
+//! its owner only.
 
 use std::collections::{BTreeMap, BTreeSet};
 
