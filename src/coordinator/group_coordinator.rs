@@ -125,10 +125,10 @@ impl GroupCoordinator {
         self.shards.send_to_all(request).await
     }
 
-    /// The groups of all loaded partitions.
-    pub(crate) async fn summaries(&self) -> Vec<GroupSummary> {
-        let by_partition = self.shards.send_to_running(&SummarizeGroups).await;
-        by_partition.into_iter().flatten().collect()
+    /// The groups of all loaded partitions, and the number of partitions whose groups are missing.
+    pub(crate) async fn summaries(&self) -> (Vec<GroupSummary>, usize) {
+        let (by_partition, missing) = self.shards.send_to_running(&SummarizeGroups).await;
+        (by_partition.into_iter().flatten().collect(), missing)
     }
 
     /// Whether a group of this node has members, or is still being loaded.

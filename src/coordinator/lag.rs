@@ -1,7 +1,7 @@
 //! Finds what the lag of a group is computed from: the high watermarks of partitions, and the
 //! timestamps of the records at its committed offsets. Other brokers are asked with ListOffsets.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,11 +13,11 @@ use kafka_protocol::protocol::StrBytes;
 use tracing::warn;
 
 use super::leaders::{ImageSource, LeaderConnections};
-use crate::base::{NodeId, TopicPartition};
+use crate::base::{FastMap, NodeId, TopicPartition};
 use crate::client::{ConnectionPool, NodeConnector};
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
-use crate::protocol::tags::{self, RECORD_TIMESTAMPS, RECORD_TIMESTAMPS_MAX};
+use crate::protocol::tags::{self, RECORD_TIMESTAMPS};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
 
@@ -36,9 +36,6 @@ type Questions = BTreeMap<TopicPartition, Vec<i64>>;
 
 /// The same for the partitions that this broker leads.
 type LocalQuestions = Vec<(Arc<Partition>, Vec<i64>)>;
-
-/// For a partition and an offset, the timestamp of the next record; `None` if there is no record.
-pub(crate) type NextTimestamps = BTreeMap<(TopicPartition, i64), Option<i64>>;
 
 impl LagLookup {
     pub(crate) fn new(
@@ -64,8 +61,8 @@ impl LagLookup {
     /// The high watermarks of those partitions whose leaders respond.
     pub(crate) async fn high_watermarks(
         &self,
-        partitions: BTreeSet<TopicPartition>,
-    ) -> BTreeMap<TopicPartition, i64> {
+        partitions: Vec<TopicPartition>,
+    ) -> FastMap<TopicPartition, i64> {
         let questions = partitions.into_iter().map(|it| (it, Vec::new()));
         let (local, remote) = self.by_leader(questions.collect());
         let responses = self.ask_leaders(&remote).await;
@@ -76,34 +73,32 @@ impl LagLookup {
         remote.chain(local).collect()
     }
 
-    /// The timestamps of the next records at the first offsets in `wanted`. A leader that runs
-    /// Apache Kafka returns none.
+    /// For offsets of partitions, the timestamps of the next records as far as they are found in time;
+    /// `None` where there is no record. A leader that runs Apache Kafka returns no timestamps.
     pub(crate) async fn next_timestamps(
         &self,
-        wanted: impl Iterator<Item = (TopicPartition, i64)>,
-    ) -> NextTimestamps {
+        wanted: Vec<(TopicPartition, i64)>,
+    ) -> Vec<((TopicPartition, i64), Option<i64>)> {
         let mut questions = Questions::new();
-        for (partition, offset) in wanted.take(RECORD_TIMESTAMPS_MAX) {
+        for (partition, offset) in wanted {
             questions.entry(partition).or_default().push(offset);
         }
         let (local, remote) = self.by_leader(questions.clone());
-        let mut found = NextTimestamps::new();
+        let (mut found, deadline) = (Vec::new(), clock::now() + tags::RECORD_TIMESTAMPS_TIME);
         let read_local = async {
             for (partition, offsets) in local {
-                for offset in offsets {
-                    if let Ok(timestamp) = partition.next_timestamp(offset).await {
-                        found.insert((partition.name.clone(), offset), timestamp);
-                    }
-                }
+                let timestamps = partition.next_timestamps(&offsets, deadline).await;
+                let positions = offsets.into_iter().map(|it| (partition.name.clone(), it));
+                found.extend(positions.zip(timestamps));
             }
         };
-        let (_, responses) = tokio::join!(within_timeout(read_local), self.ask_leaders(&remote));
+        let (responses, _) = tokio::join!(self.ask_leaders(&remote), within_timeout(read_local));
         for (name, response) in responses {
             let offsets = questions.get(&name).into_iter().flatten();
             let timestamps = tags::read_i64s(&response.unknown_tagged_fields, RECORD_TIMESTAMPS);
             for (offset, timestamp) in offsets.zip(timestamps) {
                 let timestamp = Some(timestamp).filter(|it| *it != tags::NO_RECORD);
-                found.insert((name.clone(), *offset), timestamp);
+                found.push(((name.clone(), *offset), timestamp));
             }
         }
         found
@@ -189,7 +184,7 @@ fn list_offsets_request(questions: &Questions) -> ListOffsetsRequest {
             .with_partition_index(name.partition)
             .with_timestamp(-1);
         if !offsets.is_empty() {
-            let field = tags::encode_i64s(offsets);
+            let field = tags::encode_i64s(offsets.iter().copied());
             partition = partition.with_unknown_tagged_field(RECORD_TIMESTAMPS, field);
         }
         match request

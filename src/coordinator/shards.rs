@@ -271,21 +271,24 @@ impl<M: Hosted> Shards<M> {
         Ok(replies)
     }
 
-    /// Returns the responses of the state machines that run and respond in time. This starts none.
+    /// Returns the responses of the state machines that run and respond in time, and the number of the
+    /// others. This starts no state machine.
     pub(super) async fn send_to_running<A: Request<M> + Clone>(
         &self,
         request: &A,
-    ) -> Vec<A::Response> {
+    ) -> (Vec<A::Response>, usize) {
         let running = |shard: &Shard<M>| match &*shard.machine.borrow() {
             ShardState::Running { handle, .. } => Some(handle.clone()),
             ShardState::Loading | ShardState::Failed => None,
         };
-        let handles: Vec<_> = self.shards.lock().values().filter_map(running).collect();
-        let responses = handles.iter().map(|handle| {
+        let handles: Vec<_> = self.shards.lock().values().map(running).collect();
+        let responses = handles.iter().flatten().map(|handle| {
             tokio::time::timeout(LOAD_WAIT_MAX, handle.send(request.clone().into_event()))
         });
         let responses = join_all(responses).await.into_iter().flatten().flatten();
-        responses.filter_map(A::extract_response).collect()
+        let responses: Vec<_> = responses.filter_map(A::extract_response).collect();
+        let missing = handles.len() - responses.len();
+        (responses, missing)
     }
 
     fn is_in_use(&self, topic: TopicId, index: i32) -> bool {

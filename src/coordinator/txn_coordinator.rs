@@ -147,7 +147,7 @@ impl TxnCoordinator {
     /// The number of transactional ids in each state, in all loaded partitions.
     pub(crate) async fn count_by_state(&self) -> BTreeMap<&'static str, u64> {
         let mut all = BTreeMap::from([(TxnState::Ongoing.name(), 0)]);
-        let by_partition = self.shards.send_to_running(&CountTransactions).await;
+        let (by_partition, _) = self.shards.send_to_running(&CountTransactions).await;
         for (state, count) in by_partition.into_iter().flatten() {
             *all.entry(state).or_default() += count;
         }

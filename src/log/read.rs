@@ -612,7 +612,7 @@ fn offset_of_max_timestamp_in(
 
 /// Searches the batches from offset `start_offset` on for the first record that `is_match` accepts.
 /// Batches are skipped unless `may_match` accepts their largest timestamp.
-pub(super) fn find_record_by_time(
+fn find_record_by_time(
     segment: &Segment,
     start_offset: i64,
     is_match: impl Fn(i64, i64) -> bool,

@@ -1,20 +1,20 @@
-//! Finds the timestamp of the record at an offset, which shows how far behind a consumer is.
+//! Finds the timestamp at an offset, which shows how far behind a consumer is.
+//!
+//! Only the headers of batches are read, because the records of one small batch can take long to
+//! decompress. Within a batch, timestamps are assumed to rise evenly.
 
 use std::ops::Range;
 
 use super::fault::Fault;
-use super::read::{LogReader, find_record_by_time, floor_segment};
-use super::segment::Segment;
+use super::read::{LogReader, floor_segment};
 use super::segment::scan::{SEARCH_CHUNK_BYTES, ScannedBatch};
 
-/// The records of a batch are not read if its timestamps differ by no more than this.
-const PRECISION_MS: u64 = 1000;
 /// After this many transaction markers in a row, the last one stands for the next record.
-const MARKERS_MAX: usize = 1000;
+const MARKERS_MAX: usize = 100;
 
 impl LogReader {
-    /// The timestamp of the first record within `offsets`, to a second; `None` if there are at most
-    /// transaction markers. May block on the disk.
+    /// The timestamp of the first record within `offsets`; `None` if there are at most transaction
+    /// markers. May block on the disk.
     pub(crate) fn first_timestamp_in(&self, offsets: Range<i64>) -> Result<Option<i64>, Fault> {
         self.with_current_segments(|segments| {
             let start = offsets.start.max(self.log_start_offset());
@@ -28,12 +28,11 @@ impl LogReader {
                     if batch.base_offset.max(start) >= offsets.end {
                         return Ok(None);
                     }
-                    let has_no_records = |it: &ScannedBatch| {
-                        it.header
-                            .is_some_and(|header| header.is_control() || header.records_count == 0)
-                    };
-                    if !has_no_records(&batch) || markers == MARKERS_MAX {
-                        return timestamp_in_batch(segment, &batch, start).map(Some);
+                    let header = batch.header;
+                    let is_empty =
+                        header.is_some_and(|it| it.is_control() || it.records_count == 0);
+                    if !is_empty || markers == MARKERS_MAX {
+                        return Ok(Some(timestamp_in_batch(&batch, start)));
                     }
                     markers += 1;
                 }
@@ -43,12 +42,14 @@ impl LogReader {
     }
 }
 
-fn timestamp_in_batch(segment: &Segment, batch: &ScannedBatch, offset: i64) -> Result<i64, Fault> {
+fn timestamp_in_batch(batch: &ScannedBatch, offset: i64) -> i64 {
+    let last = batch.max_timestamp;
+    // Compaction may have replaced the first timestamp by a later time, the delete horizon.
     let first = batch.header.map(|header| header.record_timestamp(0));
-    if first.is_none_or(|first| first.abs_diff(batch.max_timestamp) <= PRECISION_MS) {
-        return Ok(batch.max_timestamp);
-    }
-    let offset = offset.max(batch.base_offset);
-    let found = find_record_by_time(segment, offset, |at, _| at >= offset, |_| true)?;
-    Ok(found.map_or(batch.max_timestamp, |found| found.timestamp))
+    let Some(first) = first.filter(|first| (0..last).contains(first)) else {
+        return last;
+    };
+    let part = i128::from((offset - batch.base_offset).max(0));
+    let whole = i128::from((batch.last_offset - batch.base_offset).max(1));
+    i64::try_from(i128::from(first) + i128::from(last - first) * part / whole).unwrap_or(last)
 }

@@ -188,6 +188,25 @@ pub(crate) fn spawn_thread(
     thread::Builder::new().name(name.to_owned()).spawn(work)
 }
 
+/// Runs a future that may block or compute for long on a thread that ends with it. A thread of the
+/// blocking pool would end seconds later, and wake an idle process. Dropping the result cancels it.
+pub(crate) async fn run_on_own_thread<T: Send + 'static>(
+    name: &'static str,
+    work: impl Future<Output = T> + Send + 'static,
+) -> io::Result<T> {
+    let (runtime, (mut done, output)) = (Handle::current(), tokio::sync::oneshot::channel());
+    spawn_thread(name, move || {
+        runtime.block_on(async move {
+            tokio::select! {
+                biased;
+                () = done.closed() => {}
+                output = work => drop(done.send(output)),
+            }
+        });
+    })?;
+    output.await.map_err(io::Error::other)
+}
+
 /// Worker threads with a single-threaded runtime each, for tasks that stay on one thread.
 ///
 /// In a multi-threaded runtime one thread waits for all sockets and hands work to the others

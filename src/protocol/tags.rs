@@ -2,6 +2,7 @@
 //! its own tags start at 0.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -36,6 +37,8 @@ pub(crate) const HAS_NEXT_EPOCH: i32 = 1000;
 pub(crate) const RECORD_TIMESTAMPS: i32 = 1000;
 /// The most timestamps in one response.
 pub(crate) const RECORD_TIMESTAMPS_MAX: usize = 2000;
+/// The time after which a broker begins no further lookup for one request.
+pub(crate) const RECORD_TIMESTAMPS_TIME: Duration = Duration::from_millis(500);
 /// Stands for the timestamp if no record lies between an offset and the high watermark.
 pub(crate) const NO_RECORD: i64 = i64::MAX;
 
@@ -50,6 +53,6 @@ pub(crate) fn read_i64s(fields: &BTreeMap<i32, Bytes>, tag: i32) -> impl Iterato
     bytes.as_chunks().0.iter().map(|it| i64::from_be_bytes(*it))
 }
 
-pub(crate) fn encode_i64s(numbers: &[i64]) -> Bytes {
-    numbers.iter().flat_map(|it| it.to_be_bytes()).collect()
+pub(crate) fn encode_i64s(numbers: impl Iterator<Item = i64>) -> Bytes {
+    numbers.flat_map(i64::to_be_bytes).collect()
 }

@@ -6,6 +6,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -26,6 +27,7 @@ use crate::api::errors::partition_error;
 use crate::api::serve::{Refuse, Reply};
 use crate::base::LeaderEpoch;
 use crate::log::leader_epochs::EpochEnd;
+use crate::os::clock;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::tags::{self, RECORD_TIMESTAMPS, RECORD_TIMESTAMPS_MAX};
 use crate::replica::partition::{FetchIsolation, Partition};
@@ -97,7 +99,10 @@ pub(in crate::api) async fn list_offsets(
         }
     }
     let mut response = ListOffsetsResponse::default();
-    let mut timestamps_left = RECORD_TIMESTAMPS_MAX;
+    let mut budget = TimestampBudget {
+        lookups: RECORD_TIMESTAMPS_MAX,
+        deadline: None,
+    };
     for topic in &request.topics {
         let name = topic.name.as_str();
         if let Err(code) = ctx.authorize(Operation::Describe, Resource::Topic(name)) {
@@ -119,7 +124,7 @@ pub(in crate::api) async fn list_offsets(
             };
             let mut result = partition_response(ctx.version, it.partition_index, found);
             if found.is_ok() && it.unknown_tagged_fields.contains_key(&RECORD_TIMESTAMPS) {
-                let field = Box::pin(record_timestamps(&ctx, name, it, &mut timestamps_left)).await;
+                let field = Box::pin(budget.look_up(&ctx, name, it)).await;
                 result = result.with_unknown_tagged_field(RECORD_TIMESTAMPS, field);
             }
             partitions.push(result);
@@ -130,27 +135,34 @@ pub(in crate::api) async fn list_offsets(
     Ok(response.into())
 }
 
-/// The timestamps that another broker needs for the lag of its groups, as far as they can be read.
-async fn record_timestamps(
-    ctx: &RequestContext,
-    topic: &str,
-    requested: &ListOffsetsPartition,
-    left: &mut usize,
-) -> Bytes {
-    let mut timestamps = Vec::new();
-    if ctx.may_quietly(Operation::ClusterAction, Resource::Cluster)
-        && let Ok(partition) = ctx.hosted_partition(topic, requested.partition_index)
-    {
+/// What one request may still spend on the timestamps that another broker needs for its lags.
+struct TimestampBudget {
+    lookups: usize,
+    /// Set at the first lookup.
+    deadline: Option<Instant>,
+}
+
+impl TimestampBudget {
+    async fn look_up(
+        &mut self,
+        ctx: &RequestContext,
+        topic: &str,
+        requested: &ListOffsetsPartition,
+    ) -> Bytes {
+        let partition = ctx.hosted_partition(topic, requested.partition_index).ok();
+        let is_node = ctx.may_quietly(Operation::ClusterAction, Resource::Cluster);
+        let Some(partition) = partition.filter(|_| is_node) else {
+            return Bytes::new();
+        };
         let offsets = tags::read_i64s(&requested.unknown_tagged_fields, RECORD_TIMESTAMPS);
-        for offset in offsets.take(*left) {
-            *left -= 1;
-            let Ok(timestamp) = partition.next_timestamp(offset).await else {
-                break;
-            };
-            timestamps.push(timestamp.unwrap_or(tags::NO_RECORD));
-        }
+        let offsets: Vec<_> = offsets.take(self.lookups).collect();
+        self.lookups -= offsets.len();
+        let deadline = self
+            .deadline
+            .get_or_insert_with(|| clock::now() + tags::RECORD_TIMESTAMPS_TIME);
+        let found = partition.next_timestamps(&offsets, *deadline).await;
+        tags::encode_i64s(found.into_iter().map(|it| it.unwrap_or(tags::NO_RECORD)))
     }
-    tags::encode_i64s(&timestamps)
 }
 
 async fn find_offset(

@@ -18,7 +18,7 @@ macro_rules! metadata_keys {
     "metrics.max.topics" metrics_max_topics: i32 = "1000", AtLeast(0), ClusterWide, Own;
     /// The same for partitions, and separately for the committed offsets of groups.
     "metrics.max.partitions" metrics_max_partitions: i32 = "1000", AtLeast(0), ClusterWide, Own;
-    /// The same for groups; those with the largest lag are chosen.
+    /// The same for groups; those with members are chosen first, then those with the largest lag.
     "metrics.max.groups" metrics_max_groups: i32 = "500", AtLeast(0), ClusterWide, Own;
     /// The same for clients, and separately for the clients that push their own metrics.
     "metrics.max.clients" metrics_max_clients: i32 = "100", AtLeast(0), ClusterWide, Own;

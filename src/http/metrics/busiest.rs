@@ -1,4 +1,4 @@
-//! Chooses the topics, partitions and clients that get series when there are more than the cap.
+//! Chooses the topics, partitions, groups and clients that get series when there are more than the cap.
 
 use std::hash::Hash;
 use std::time::{Duration, Instant};
@@ -12,13 +12,16 @@ const HALF_LIFE: Duration = Duration::from_secs(60);
 /// under an even load.
 const ADVANTAGE_OF_LISTED: f64 = 2.0;
 
+/// Lags below this many records, which come and go in a healthy group, displace no listed one.
+const LAG_FLOOR: f64 = 10_000.0;
+
 /// What decides whether something is listed.
 pub(super) struct Candidate<K> {
     pub(super) key: K,
     /// Its bytes of traffic so far.
     pub(super) traffic: u64,
-    /// Decides among those without recent traffic.
-    pub(super) size: u64,
+    /// Decides among those without recent traffic: whether it is a leader, then its size.
+    pub(super) precedence: (bool, u64),
     /// Up to half of the places go to those in trouble first.
     pub(super) is_troubled: bool,
 }
@@ -68,7 +71,7 @@ impl<K: Hash + Ord> Ranking<K> {
         scored.sort_unstable_by(|(_, a_score, a), (_, b_score, b)| {
             let by_score = b_score.rank().total_cmp(&a_score.rank());
             by_score
-                .then(b.size.cmp(&a.size))
+                .then(b.precedence.cmp(&a.precedence))
                 .then_with(|| a.key.cmp(&b.key))
         });
         let mut is_listed = vec![false; items.len()];
@@ -110,6 +113,42 @@ impl Score {
     }
 }
 
+/// The groups or offsets that the last scrape has listed, if they were too many.
+pub(super) struct Laggards<K>(FastMap<K, ()>);
+
+impl<K> Default for Laggards<K> {
+    fn default() -> Self {
+        Self(FastMap::default())
+    }
+}
+
+impl<K: Hash + Eq> Laggards<K> {
+    /// Returns at most `cap` of the items, in their order. `describe` returns a key and a lag.
+    pub(super) fn choose<T>(
+        &mut self,
+        cap: usize,
+        items: Vec<T>,
+        describe: impl Fn(&T) -> (K, f64),
+    ) -> Vec<T> {
+        let before = std::mem::take(&mut self.0);
+        if items.len() <= cap {
+            return items;
+        }
+        let rank = |(key, lag): (K, f64)| match before.contains_key(&key) {
+            true => (lag + LAG_FLOOR) * ADVANTAGE_OF_LISTED,
+            false => lag,
+        };
+        // Floats that are not negative have the order of their bits.
+        let ranked = items
+            .into_iter()
+            .map(|it| (rank(describe(&it)).abs().to_bits(), it));
+        let listed = largest(ranked.collect(), cap, |(rank, _)| *rank);
+        self.0
+            .extend(listed.iter().map(|(_, it)| (describe(it).0, ())));
+        listed.into_iter().map(|(_, item)| item).collect()
+    }
+}
+
 /// Keeps the `cap` items with the largest keys, in their order. Earlier items win a tie.
 pub(super) fn largest<T, K: Ord>(items: Vec<T>, cap: usize, key: impl Fn(&T) -> K) -> Vec<T> {
     if items.len() <= cap {
@@ -137,7 +176,7 @@ mod tests {
         ranking.choose(now, 2, (0..totals.len()).collect(), |at| Candidate {
             key: *at,
             traffic: totals[*at],
-            size: 0,
+            precedence: (false, 0),
             is_troubled: *at >= troubled,
         })
     }
@@ -174,6 +213,16 @@ mod tests {
         assert_eq!(ranking.scores.len(), 3);
         chosen(&mut ranking, now, &[7, 7], 9);
         assert_eq!(ranking.scores.capacity(), 0);
+    }
+
+    #[test]
+    fn only_a_much_larger_lag_displaces_a_listed_one() {
+        let mut laggards = Laggards::default();
+        let mut chosen = |lags: [f64; 3]| laggards.choose(1, vec![0, 1, 2], |at| (*at, lags[*at]));
+        assert_eq!(chosen([3.0, 50.0, 9.0]), [1]);
+        assert_eq!(chosen([900.0, 0.0, 5000.0]), [1]);
+        assert_eq!(chosen([1.5e6, 1e6, 0.0]), [1]);
+        assert_eq!(chosen([3e6, 1e6, 0.0]), [0]);
     }
 
     #[test]

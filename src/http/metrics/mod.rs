@@ -12,7 +12,8 @@
 //! The values, by subject:
 //! - `requests`: requests, clients and listeners.
 //! - `replicas`: topics and partitions.
-//! - `groups`: groups and their lag.
+//! - `groups`: groups.
+//! - `lag`: how far they are behind.
 //! - `storage`: directories and compaction.
 //! - `quorum`: the quorum and the controller.
 //! - `process`: the program and its process.
@@ -21,6 +22,7 @@ mod busiest;
 mod caps;
 mod exposition;
 mod groups;
+mod lag;
 mod markdown;
 mod process;
 mod quorum;

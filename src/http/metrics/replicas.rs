@@ -66,7 +66,10 @@ impl ReplicaMetrics {
         let (partitions, departed) = manager.traffic();
         let read = |(partition, traffic): (Arc<Partition>, _)| {
             let state = partition.leader_and_isr();
-            let is_leader = state.leader == node && !partition.is_offline();
+            // The metadata may be ahead, and the controller reports what has no leader there.
+            let registered = image.partition_by_id(partition.topic_id, partition.name.partition);
+            let has_leader = registered.is_some_and(|it| it.has_leader());
+            let is_leader = state.leader == node && has_leader && !partition.is_offline();
             let late = || manager.late_transaction(&partition, now + LOCK_TIMEOUT);
             Replica {
                 has_late_transaction: is_leader && late().is_some(),
@@ -87,7 +90,7 @@ impl ReplicaMetrics {
             .choose(now, caps.topics, topics, |(_, sums)| Candidate {
                 key: sums.id,
                 traffic: sums.traffic.client_bytes(),
-                size: sums.size,
+                precedence: (false, sums.size),
                 is_troubled: false,
             });
         for (name, sums) in listed {
@@ -101,6 +104,37 @@ impl ReplicaMetrics {
             .choose(now, caps.partitions, replicas, Replica::candidate);
         listed.sort_unstable_by(|a, b| a.partition.name.cmp(&b.partition.name));
         listed.iter().for_each(|replica| replica.collect(out));
+    }
+}
+
+/// The active controller reports the partitions that no leader reports.
+pub(super) fn collect_leaderless(out: &mut Exposition, image: &MetadataImage, caps: Caps) {
+    let (mut topics, mut partitions) = (0, 0);
+    for topic in image.topics.iter() {
+        let mut leaderless = topic
+            .partitions
+            .iter()
+            .filter(|(_, it)| !it.has_leader())
+            .peekable();
+        if leaderless.peek().is_none() {
+            continue;
+        }
+        let name = LabelValue::from(&*topic.name);
+        if topics < caps.topics && leaderless.clone().count() == topic.partitions.len() {
+            topics += 1;
+            out.add(Metric::TopicPartitions, &[&name], topic.partitions.len());
+        }
+        for (index, partition) in leaderless.take(caps.partitions - partitions) {
+            partitions += 1;
+            let samples = [
+                (Metric::Leader, partition.leader.0.value()),
+                (Metric::IsLeaderPreferred, 0.0),
+                (Metric::ReplicaCount, partition.replicas.len().value()),
+                (Metric::IsrSize, 0.0),
+                (Metric::IsUnderReplicated, 1.0),
+            ];
+            out.add_all(&[&name, &LabelValue::from(*index)], &samples);
+        }
     }
 }
 
@@ -198,7 +232,7 @@ impl Replica {
         Candidate {
             key: (self.partition.topic_id, self.partition.name.partition),
             traffic: self.traffic.client_bytes(),
-            size: self.size,
+            precedence: (self.is_leader, self.size),
             is_troubled: self.is_under_replicated() || self.has_late_transaction,
         }
     }

@@ -1,5 +1,6 @@
 //! The metrics of requests, clients, listeners and the threads that serve them.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -15,6 +16,7 @@ use crate::security::client_traffic::ClientName;
 use crate::security::tls::TlsListeners;
 
 pub(super) fn collect_requests(out: &mut Exposition, stats: &RequestStats) {
+    let mut errors = BTreeMap::<_, u64>::new();
     for (name, counts) in stats.counts() {
         let request = LabelValue::from(name);
         let samples = [
@@ -28,10 +30,21 @@ pub(super) fn collect_requests(out: &mut Exposition, stats: &RequestStats) {
         for (phase, times) in counts.phases() {
             out.add_histogram(Metric::RequestDuration, &[&request, &phase.into()], &times);
         }
+        // Kafka counts errors by API, so it does not split those of Fetch.
+        let api = name
+            .trim_end_matches("Consumer")
+            .trim_end_matches("Follower");
         let successes = (ErrorCode::None.name(), counts.requests() - counts.failed);
         for (error, count) in [successes].into_iter().chain(counts.errors) {
-            out.add(Metric::RequestErrors, &[&request, &error.into()], count);
+            *errors.entry([api, error]).or_default() += count;
         }
+    }
+    for (labels, count) in errors {
+        out.add(
+            Metric::RequestErrors,
+            &labels.map(LabelValue::from).each_ref(),
+            count,
+        );
     }
 }
 
@@ -47,7 +60,7 @@ pub(super) fn collect_clients(
     let listed = ranking.choose(now, cap, clients, |client| Candidate {
         key: client.name.clone(),
         traffic: read(&client.bytes_in) + read(&client.bytes_out),
-        size: 0,
+        precedence: (false, 0),
         is_troubled: read(&client.throttle_ms) > 0,
     });
     for client in listed {

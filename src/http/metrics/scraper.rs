@@ -4,15 +4,16 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::sync::{Mutex, oneshot};
+use tokio::sync::Mutex;
 
 use super::busiest::Ranking;
 use super::caps::Caps;
 use super::exposition::Exposition;
+use super::groups::GroupMetrics;
 use super::recent::Readings;
-use super::replicas::ReplicaMetrics;
+use super::replicas::{self, ReplicaMetrics};
 use super::table::Metric;
-use super::{groups, process, quorum, requests, storage};
+use super::{process, quorum, requests, storage};
 use crate::client::HostAndPort;
 use crate::http::view::NodeView;
 use crate::metadata::image::MetadataImage;
@@ -26,6 +27,7 @@ pub(in crate::http) struct Scraper(Arc<Mutex<History>>);
 /// What is kept from one scrape to the next.
 struct History {
     started_ms: i64,
+    groups: GroupMetrics,
     replicas: ReplicaMetrics,
     clients: Ranking<ClientName>,
     busy_times: Readings<Duration>,
@@ -37,6 +39,7 @@ impl Scraper {
         let now = clock::now();
         Self(Arc::new(Mutex::new(History {
             started_ms: clock::wall_ms(),
+            groups: GroupMetrics::default(),
             replicas: ReplicaMetrics::default(),
             clients: Ranking::default(),
             busy_times: Readings::new(now),
@@ -47,33 +50,31 @@ impl Scraper {
     /// The current values in the text format of Prometheus.
     pub(in crate::http) async fn scrape(&self, node: &Arc<NodeView>) -> io::Result<String> {
         let mut history = self.0.clone().lock_owned().await;
-        let mut out = Exposition::new();
-        collect_from_coordinators(&mut out, node).await;
-        let (node, (done, text)) = (node.clone(), oneshot::channel());
-        // The rest may wait for a disk. A thread of the blocking pool would outlive the scrape, and
-        // its later end would wake an idle node.
-        tasks::spawn_thread("scrape", move || {
+        let node = node.clone();
+        let scrape = async move {
+            let mut out = Exposition::new();
+            history.ask_coordinators(&mut out, &node).await;
             history.collect(&mut out, &node, clock::now());
-            drop((history, node));
-            // Sending fails if the client has left.
-            let _ = done.send(out.into_text());
-        })?;
-        text.await.map_err(io::Error::other)
-    }
-}
-
-async fn collect_from_coordinators(out: &mut Exposition, node: &NodeView) {
-    let (Some(broker), Some(lookup)) = (node.broker.get(), node.lag.get()) else {
-        return;
-    };
-    let caps = Caps::from_options(&broker.node.options.current().config);
-    groups::collect(out, &broker.groups, lookup, caps).await;
-    for (state, count) in broker.transactions.count_by_state().await {
-        out.add(Metric::TransactionalIds, &[&state.into()], count);
+            out.into_text()
+        };
+        tasks::run_on_own_thread("scrape", Box::pin(scrape)).await
     }
 }
 
 impl History {
+    async fn ask_coordinators(&mut self, out: &mut Exposition, node: &NodeView) {
+        let (Some(broker), Some(lookup)) = (node.broker.get(), node.lag.get()) else {
+            return;
+        };
+        let caps = Caps::from_options(&broker.node.options.current().config);
+        self.groups
+            .collect(out, (&broker.groups, lookup), caps)
+            .await;
+        for (state, count) in broker.transactions.count_by_state().await {
+            out.add(Metric::TransactionalIds, &[&state.into()], count);
+        }
+    }
+
     fn collect(&mut self, out: &mut Exposition, node: &NodeView, now: Instant) {
         process::collect(out, node, self.started_ms);
         let (Some(options), Some(quorum)) = (node.options.get(), node.quorum.get()) else {
@@ -81,16 +82,19 @@ impl History {
         };
         let config = &options.current().config;
         let caps = Caps::from_options(config);
-        let position = quorum.position();
+        let (position, image) = (quorum.position(), quorum.image().borrow().image.clone());
+        let is_active = position.leadership.leader == Some(node.id);
+        if is_active {
+            replicas::collect_leaderless(out, &image, caps);
+        }
         quorum::collect_quorum(out, (quorum, position), &mut self.quorum, now);
         if node.roles.controller {
             quorum::collect_voters(out, quorum, config);
-            quorum::collect_controller(out, quorum, position.leadership.leader == Some(node.id));
+            quorum::collect_controller(out, quorum, is_active);
         }
 
         let replicas = node.replicas.get();
         storage::collect_space(out, quorum.data_directory(), replicas.map(|it| it.dirs()));
-        let image = quorum.image().borrow().image.clone();
         if let Some(replicas) = replicas {
             storage::collect_failures(out, replicas.dirs());
             storage::collect_compaction(out, &replicas.cleaner_stats());
@@ -105,7 +109,7 @@ impl History {
             requests::collect_threads(out, workers, &mut self.busy_times, now);
         }
         let broker = node.broker.get().map(|it| &it.node);
-        if broker.is_some() {
+        if broker.is_some() && image.is_alive(node.id) {
             collect_address(out, node, &image);
         }
         if let Some(services) = broker.or_else(|| node.controller.get().map(|it| &it.node))

@@ -149,10 +149,13 @@ metrics! {
         TopicLag: Gauge "kafka_consumergroup_lag_sum" [consumergroup, topic];
         /// Lag of a group in all its partitions.
         GroupLag: Gauge "barnabas_consumergroup_total_lag" [consumergroup];
-        /// Largest lag in seconds among the listed partitions of a group.
+        /// Largest known lag in seconds among all partitions of a group.
         GroupLagSeconds: Gauge "barnabas_consumergroup_max_lag_seconds" [consumergroup];
         /// Committed offsets without a lag, because the leader of their partition does not respond.
         UnknownLags: Gauge "barnabas_consumergroup_unknown_lags";
+        /// Partitions of __consumer_offsets whose groups are missing here, because they are being loaded,
+        /// cannot be loaded or do not respond.
+        UnavailableGroupPartitions: Gauge "barnabas_consumergroup_unavailable_coordinator_partitions";
         /// Members of a group.
         GroupMembers: Gauge "kafka_consumergroup_members" [consumergroup];
         /// Generation or epoch of a group, which increases with each rebalance.
@@ -202,7 +205,7 @@ metrics! {
         HighWatermark: Gauge "kafka_topic_partition_current_offset" [topic, partition];
         /// Log start offset of the leader.
         OldestOffset: Gauge "kafka_topic_partition_oldest_offset" [topic, partition];
-        /// Id of the leader.
+        /// Id of the leader; -1 without one.
         Leader: Gauge "kafka_topic_partition_leader" [topic, partition];
         /// 1 if the leader is the first replica.
         IsLeaderPreferred: Gauge "kafka_topic_partition_leader_is_preferred" [topic, partition];

@@ -742,16 +742,33 @@ impl Partition {
             .await
     }
 
-    /// The timestamp of the first committed record from `offset` on; `None` if there is none.
-    pub(crate) async fn next_timestamp(&self, offset: i64) -> Result<Option<i64>, PartitionFault> {
-        // Callers look up many offsets, and a lookup in the page cache never waits.
-        tokio::task::coop::consume_budget().await;
-        let (reader, end) = (self.reader.clone(), self.high_watermark());
-        let lookup = move || reader.first_timestamp_in(offset..end);
-        match disk::with_nonblocking_reads(&lookup) {
-            Ok(found) => Ok(found),
-            Err(_) => self.run_blocking_read(lookup).await,
+    /// The timestamp of the first committed record from each offset on, or `None` if there is none.
+    /// The list ends early at `deadline` or after a fault.
+    pub(crate) async fn next_timestamps(
+        &self,
+        offsets: &[i64],
+        deadline: Instant,
+    ) -> Vec<Option<i64>> {
+        let (mut found, end) = (Vec::new(), self.high_watermark());
+        for offset in offsets
+            .iter()
+            .copied()
+            .take_while(|_| clock::now() < deadline)
+        {
+            // A lookup in the page cache never waits, and other tasks must run too.
+            tokio::task::coop::consume_budget().await;
+            let reader = self.reader.clone();
+            let lookup = move || reader.first_timestamp_in(offset..end);
+            let timestamp = match disk::with_nonblocking_reads(&lookup) {
+                Ok(timestamp) => Ok(timestamp),
+                Err(_) => self.run_blocking_read(lookup).await,
+            };
+            let Ok(timestamp) = timestamp else {
+                break;
+            };
+            found.push(timestamp);
         }
+        found
     }
 
     /// Reads whole batches, up to `max_bytes` unless the first one is larger. Blocks on disk I/O.

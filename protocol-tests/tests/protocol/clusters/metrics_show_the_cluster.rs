@@ -139,6 +139,26 @@ fn sums_over_nodes_count_everything_once_also_after_a_move() {
 }
 
 #[test]
+fn the_controller_names_a_partition_without_a_leader() {
+    skip_unless_barnabas!();
+    let mut cluster = Cluster::prepare_three_brokers(&[]);
+    let endpoints = Endpoints::start(&mut cluster);
+    cluster.create_topic_on("t", &[&[1]], &[]);
+    let leader = r#"kafka_topic_partition_leader{topic="t",partition="0"}"#;
+    endpoints.of(1).wait_for(leader, 1.0);
+    assert!(endpoints.of(4).scrape().all("topic=").is_empty());
+    cluster.stop(1);
+    let scrape = endpoints.of(4).wait_for(leader, -1.0);
+    assert_eq!(
+        scrape.value(&leader.replace("leader", "under_replicated_partition")),
+        1.0
+    );
+    assert_eq!(scrape.value(r#"kafka_topic_partitions{topic="t"}"#), 1.0);
+    cluster.restart(1);
+    endpoints.of(4).wait_for(leader, None);
+}
+
+#[test]
 fn the_survivor_shows_whether_one_node_is_dead_or_two() {
     skip_unless_barnabas!();
     let mut cluster = Cluster::prepare(&[(BrokerKind::Barnabas, Roles::Both); 3], &[]);

@@ -31,6 +31,11 @@ fn a_scrape_of_ten_thousand_partitions_takes_under_100_ms() {
         client.end_offset(&topic, 99);
         client.produce(&topic, 1, &[b"value"]);
         commit(&mut client, &topic, &topic, 0);
+        let mut request = wire::commit_request(&topic, &topic, 0);
+        let first = request.topics[0].partitions[0].clone();
+        let all = (0..100).map(|index| first.clone().with_partition_index(index));
+        request.topics[0].partitions = all.collect();
+        client.call(8, &request);
     }
     let cpu_time = || endpoint.scrape().value("process_cpu_seconds_total");
     let readings: Vec<_> = (0..11).map(|_| cpu_time()).collect();
@@ -46,7 +51,12 @@ fn a_scrape_of_ten_thousand_partitions_takes_under_100_ms() {
         text.len()
     );
     assert!(least < 0.1, "{least} s");
-    assert_eq!(endpoint.scrape().all("kafka_log_log_size").len(), 1000);
+    let scrape = endpoint.scrape();
+    assert_eq!(scrape.all("kafka_log_log_size").len(), 1000);
+    assert_eq!(
+        scrape.value(r#"barnabas_metrics_omitted{kind="group_partitions"}"#),
+        9000.0
+    );
 }
 
 #[test]

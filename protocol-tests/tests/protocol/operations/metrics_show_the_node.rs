@@ -120,7 +120,7 @@ fn errors_are_counted_by_code_and_waits_by_phase() {
         ("Produce", "MESSAGE_TOO_LARGE"),
         ("Produce", "UNKNOWN_TOPIC_OR_PARTITION"),
         ("Produce", "NONE"),
-        ("FetchConsumer", "OFFSET_OUT_OF_RANGE"),
+        ("Fetch", "OFFSET_OUT_OF_RANGE"),
     ] {
         let labels = format!("{{request=\"{request}\",error=\"{error}\"}}");
         assert_eq!(

@@ -1,0 +1,184 @@
+//! Computes the lag at each committed offset of a coordinator, in records and in seconds.
+//!
+//! One scrape looks up a limited number of timestamps. Offsets that have not moved since the last
+//! scrape come first and their timestamps are kept, so a stuck partition is found among any number.
+
+use std::cmp::Reverse;
+
+use super::busiest::largest;
+use super::exposition::Sample;
+use crate::base::{FastMap, TopicPartition};
+use crate::coordinator::group::requests::GroupSummary;
+use crate::coordinator::lag::LagLookup;
+use crate::os::clock;
+use crate::protocol::tags::RECORD_TIMESTAMPS_MAX;
+
+/// How far a committed offset is behind; `None` where that is unknown.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Lag {
+    pub(super) records: Option<i64>,
+    pub(super) seconds: Option<f64>,
+}
+
+/// The committed offsets that were behind at the last scrape.
+#[derive(Default)]
+pub(super) struct LagHistory {
+    behind: FastMap<(TopicPartition, i64), Behind>,
+    scrapes: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Behind {
+    records: i64,
+    has_moved: bool,
+    lookup: Option<Lookup>,
+}
+
+#[derive(Clone, Copy)]
+struct Lookup {
+    /// The timestamp of the next record; `None` if only transaction markers follow.
+    timestamp: Option<i64>,
+    scrape: u64,
+}
+
+impl LagHistory {
+    /// Returns the lags of each group, in the order of its offsets.
+    pub(super) async fn lags(
+        &mut self,
+        groups: &[GroupSummary],
+        lookup: &LagLookup,
+    ) -> Vec<Vec<Lag>> {
+        let commits = groups.iter().flat_map(|group| &group.offsets);
+        let partitions: FastMap<_, _> = commits.clone().map(|(name, _)| (name, ())).collect();
+        // The high watermarks are read after the offsets, so that they are not older.
+        let ends = lookup
+            .high_watermarks(partitions.into_keys().cloned().collect())
+            .await;
+        let records =
+            |(name, offset): &(TopicPartition, i64)| Some((ends.get(name)? - offset).max(0));
+        let behind = commits.filter_map(|it| Some((it, records(it).filter(|lag| *lag > 0)?)));
+        let wanted = self.begin_scrape(behind);
+        for (position, timestamp) in lookup.next_timestamps(wanted).await {
+            self.record(&position, timestamp);
+        }
+        let now_ms = clock::wall_ms();
+        let lag = |commit| match records(commit) {
+            records @ Some(0) => Lag {
+                records,
+                seconds: Some(0.0),
+            },
+            records => Lag {
+                records,
+                seconds: self.seconds(commit, now_ms),
+            },
+        };
+        groups
+            .iter()
+            .map(|it| it.offsets.iter().map(lag).collect())
+            .collect()
+    }
+
+    /// Replaces the offsets that are behind, and returns those whose timestamps are due.
+    fn begin_scrape<'a>(
+        &mut self,
+        behind: impl Iterator<Item = (&'a (TopicPartition, i64), i64)>,
+    ) -> Vec<(TopicPartition, i64)> {
+        self.scrapes += 1;
+        let before = std::mem::take(&mut self.behind);
+        for (position, records) in behind {
+            let known = before.get(position);
+            // A record may have followed the markers.
+            let holds = |it: &&Behind| {
+                it.records == records || it.lookup.is_some_and(|found| found.timestamp.is_some())
+            };
+            let (has_moved, lookup) = (
+                known.is_none(),
+                known.filter(holds).and_then(|it| it.lookup),
+            );
+            self.behind.insert(
+                position.clone(),
+                Behind {
+                    records,
+                    has_moved,
+                    lookup,
+                },
+            );
+        }
+        let due = largest(
+            self.behind.iter().collect(),
+            RECORD_TIMESTAMPS_MAX,
+            |(_, it)| {
+                (
+                    Reverse(it.lookup.map(|it| it.scrape)),
+                    !it.has_moved,
+                    it.records,
+                )
+            },
+        );
+        due.into_iter()
+            .map(|(position, _)| position.clone())
+            .collect()
+    }
+
+    fn record(&mut self, position: &(TopicPartition, i64), timestamp: Option<i64>) {
+        if let Some(behind) = self.behind.get_mut(position) {
+            let scrape = self.scrapes;
+            behind.lookup = Some(Lookup { timestamp, scrape });
+        }
+    }
+
+    /// The age of the next record: 0 without one, and `None` if it has no timestamp.
+    fn seconds(&self, position: &(TopicPartition, i64), now_ms: i64) -> Option<f64> {
+        let timestamp = self
+            .behind
+            .get(position)?
+            .lookup?
+            .timestamp
+            .unwrap_or(now_ms);
+        (timestamp >= 0).then(|| (now_ms - timestamp).max(0).value() / 1000.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A scrape in which partition 0 is stuck one record behind, and 5,000 others move with large lags.
+    fn scrape(history: &mut LagHistory, round: i64) -> Option<f64> {
+        let position = |index: i32| {
+            (
+                TopicPartition::new("t", index),
+                round * i64::from(index.min(1)),
+            )
+        };
+        let positions: Vec<_> = (0..=5000).map(position).collect();
+        let behind = positions
+            .iter()
+            .map(|it| (it, 1 + i64::from(it.0.partition)));
+        let due = history.begin_scrape(behind);
+        assert_eq!(
+            (due.len(), history.behind.len()),
+            (RECORD_TIMESTAMPS_MAX, 5001)
+        );
+        due.iter().for_each(|it| history.record(it, Some(1000)));
+        history.seconds(&positions[0], 1000 * (round + 1))
+    }
+
+    #[test]
+    fn a_stuck_partition_is_found_at_the_second_scrape_and_keeps_aging() {
+        let mut history = LagHistory::default();
+        let ages = [1, 2, 3].map(|round| scrape(&mut history, round));
+        assert_eq!(ages, [None, Some(2.0), Some(3.0)]);
+    }
+
+    #[test]
+    fn markers_without_a_record_count_only_until_the_log_grows() {
+        let (mut history, position) = (LagHistory::default(), (TopicPartition::new("t", 0), 7));
+        history.begin_scrape([(&position, 1)].into_iter());
+        history.record(&position, None);
+        history.begin_scrape([(&position, 1)].into_iter());
+        assert_eq!(history.seconds(&position, 9000), Some(0.0));
+        history.begin_scrape([(&position, 2)].into_iter());
+        assert_eq!(history.seconds(&position, 9000), None);
+    }
+}
