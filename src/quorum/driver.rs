@@ -108,6 +108,7 @@ pub(super) fn build_shared_state(
         observers: Default::default(),
         high_watermark: watch::Sender::new(0),
         contact: Default::default(),
+        live_leader: Default::default(),
         catch_up_offset: i64::MAX.into(),
         applied_leader: watch::Sender::new(ElectedLeader::default()),
         pending_install: None.into(),

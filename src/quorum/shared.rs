@@ -49,6 +49,8 @@ pub(crate) struct Shared {
     /// The high watermark: the offset after the last record known to be committed.
     pub(super) high_watermark: watch::Sender<i64>,
     pub(super) contact: Mutex<ContactHistory>,
+    /// The leader whose requests arrive at this voter, or this voter while it leads.
+    pub(super) live_leader: watch::Sender<Option<NodeId>>,
     /// An image that reaches this offset has all records that were committed before this process
     /// started. It is `i64::MAX` until a leader has reported its high watermark.
     pub(super) catch_up_offset: AtomicI64,

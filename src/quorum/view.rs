@@ -115,6 +115,12 @@ impl QuorumView {
         self.shared.settings.timeouts
     }
 
+    /// Watches the leader with which a voter is in contact; `None` unless this node is a voter.
+    pub(crate) fn live_leader(&self) -> Option<watch::Receiver<Option<NodeId>>> {
+        let voter = self.voter.as_ref();
+        voter.map(|_| self.shared.live_leader.subscribe())
+    }
+
     /// Watches the high watermark: the offset after the last committed record.
     pub(crate) fn high_watermark(&self) -> watch::Receiver<i64> {
         self.shared.high_watermark.subscribe()

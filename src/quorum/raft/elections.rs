@@ -80,6 +80,7 @@ impl Elections {
             }
             let facts = self.facts();
             let actions = self.role().advance(&facts, with_jitter, clock::now());
+            self.publish_live_leader(&facts);
             if actions.is_empty() {
                 tokio::select! {
                     biased;
@@ -137,6 +138,13 @@ impl Elections {
                 }
             }
         }
+    }
+
+    fn publish_live_leader(&self, facts: &VoterFacts) {
+        let leader = self.role().own_response(facts, clock::now()).leader;
+        let leader = (leader >= 0).then_some(NodeId(leader));
+        let published = &self.shared.live_leader;
+        published.send_if_modified(|known| std::mem::replace(known, leader) != leader);
     }
 
     /// The newest leader epoch that this voter has seen.

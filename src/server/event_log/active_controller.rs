@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::lasting::log_while_it_lasts;
@@ -13,27 +14,12 @@ use crate::quorum::QuorumView;
 const DELAY: Duration = Duration::from_secs(5);
 
 pub(in crate::server) fn start(node_id: NodeId, quorum: &QuorumView, tasks: &Tasks) {
-    let mut leadership = quorum.leadership();
-    tasks.spawn_until_stopped("log-active-controller", async move {
-        // A broker forgets the leader with each lost connection, and then finds the same one.
-        let mut logged = None;
-        loop {
-            let now = *leadership.borrow_and_update();
-            // The active controller logs its own start.
-            if let Some(leader) = now.leader.filter(|id| *id != node_id)
-                && logged.replace(now) != Some(now)
-            {
-                let (controller, epoch) = (leader.0, now.epoch.0);
-                info!(controller, epoch, "another node is the active controller");
-            }
-            if leadership.changed().await.is_err() {
-                return;
-            }
-        }
-    });
+    let (sender, has_controller) = watch::channel(false);
+    let changes = log_changes(node_id, quorum.clone(), sender);
+    tasks.spawn_until_stopped("log-active-controller", changes);
 
-    let leadership = quorum.leadership();
-    let observe = move || leadership.borrow().leader.is_none().then_some(());
+    let observed = has_controller.clone();
+    let observe = move || (!*observed.borrow()).then_some(());
     let log = |state, seconds: u64| match state {
         Some(()) => warn!(
             seconds,
@@ -42,6 +28,34 @@ pub(in crate::server) fn start(node_id: NodeId, quorum: &QuorumView, tasks: &Tas
         ),
         None => info!(seconds, "this node has an active controller again"),
     };
-    let lasting = log_while_it_lasts(quorum.leadership(), DELAY, observe, log);
+    let lasting = log_while_it_lasts(has_controller, DELAY, observe, log);
     tasks.spawn_until_stopped("log-no-controller", lasting);
+}
+
+async fn log_changes(node_id: NodeId, quorum: QuorumView, has_controller: watch::Sender<bool>) {
+    let (mut leadership, mut live_leader) = (quorum.leadership(), quorum.live_leader());
+    // A broker forgets the leader with each lost connection, and then finds the same one.
+    let mut logged = None;
+    loop {
+        let now = *leadership.borrow_and_update();
+        // A voter keeps its last leader until another one is elected, even across a restart.
+        let live = live_leader.as_mut().map(|it| *it.borrow_and_update());
+        let active = now
+            .leader
+            .filter(|_| live.is_none_or(|id| id == now.leader));
+        has_controller.send_replace(active.is_some());
+        // The active controller logs its own start.
+        if let Some(leader) = active.filter(|id| *id != node_id)
+            && logged.replace(now) != Some(now)
+        {
+            let (controller, epoch) = (leader.0, now.epoch.0);
+            info!(controller, epoch, "another node is the active controller");
+        }
+        let contact_changed = async { live_leader.as_mut()?.changed().await.ok() };
+        tokio::select! {
+            biased;
+            changed = leadership.changed() => if changed.is_err() { return },
+            Some(()) = contact_changed => {}
+        }
+    }
 }

@@ -11,7 +11,7 @@ use protocol_tests::log_dirs::{move_replica, other_dir, prepare_with_two_log_dir
 use protocol_tests::topics::{BROKER, alter_option, create_topic, delete_topic, set_option};
 use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::{Connection, topic_name};
-use protocol_tests::{BrokerKind, skip_unless_barnabas};
+use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 use serde_json::json;
 
 use super::{expect_line, find_all, has_fields, lines, parse, start_cluster_with_json, use_json};
@@ -180,39 +180,43 @@ fn many_partitions_give_few_lines_when_a_broker_is_killed() {
 }
 
 #[test]
-fn the_survivor_of_a_quorum_reports_the_outage_until_it_ends() {
+fn a_leader_that_survives_its_quorum_reports_the_outage() {
     skip_unless_barnabas!();
+    check_outage(0);
+}
+
+#[test]
+fn a_follower_that_survives_its_quorum_reports_the_outage() {
+    skip_unless_barnabas!();
+    check_outage(1);
+}
+
+/// Ends two of three nodes. The survivor has this index in a list that begins with the leader.
+fn check_outage(survivor: usize) {
     let nodes = [(BrokerKind::Barnabas, Roles::Both); 3];
-    let mut cluster = start_cluster_with_json(Cluster::prepare(&nodes, &[]));
-    let active = cluster.active_controller();
-    let others: Vec<i32> = cluster
-        .ids()
-        .into_iter()
-        .filter(|id| *id != active)
-        .collect();
-    for id in &others {
+    let mut cluster = start_cluster_with_json(Cluster::prepare(&nodes, &[STEADY_QUORUM]));
+    let (active, mut ids) = (cluster.active_controller(), cluster.ids());
+    ids.sort_by_key(|id| *id != active);
+    for id in &ids[1..] {
+        let message = "another node is the active controller";
         expect_line(
             cluster.node(*id),
-            json!({"message": "another node is the active controller", "controller": active}),
+            json!({"message": message, "controller": active}),
         );
     }
-    cluster.stop(others[0]);
-    cluster.kill(others[1]);
-    let survivor = cluster.node(active);
-    let from = survivor.process().line_count();
-    let is_outage = |line: &str| has_fields(&parse(line), &json!({"message": NO_CONTROLLER}));
-    survivor.process().wait_for_line(from, is_outage, LIMIT);
-    cluster.restart(others[0]);
-    expect_line(
-        cluster.node(active),
-        json!({"message": "this node has an active controller again"}),
-    );
-    assert!(
-        !cluster
-            .node(active)
-            .output()
-            .contains("its log has the cause")
-    );
+    let survivor = ids.remove(survivor);
+    cluster.stop(ids[1]);
+    let from = cluster.node(survivor).process().line_count();
+    cluster.kill(ids[0]);
+    let expect_new_line = |node: &Broker, message: &str| {
+        let is_wanted = |line: &str| has_fields(&parse(line), &json!({"message": message}));
+        node.process().wait_for_line(from, is_wanted, LIMIT);
+    };
+    expect_new_line(cluster.node(survivor), NO_CONTROLLER);
+    cluster.restart(ids[1]);
+    let survivor = cluster.node(survivor);
+    expect_new_line(survivor, "this node has an active controller again");
+    assert!(!survivor.output().contains("its log has the cause"));
 }
 
 #[test]
