@@ -56,6 +56,20 @@ fn any_user_can_run_the_image_with_a_read_only_root() {
 }
 
 #[test]
+fn the_health_check_keeps_the_variables_of_placeholders() {
+    let Some(image) = image_under_test() else {
+        return;
+    };
+    let options = [
+        "--env=KAFKA_CONFIG_PROVIDERS=env",
+        "--env=KAFKA_CONFIG_PROVIDERS_ENV_CLASS=org.apache.kafka.common.config.provider.EnvVarConfigProvider",
+        "--env=KAFKA_MY_PORT=9092",
+        "--env=KAFKA_LISTENERS=PLAINTEXT://:${env:KAFKA_MY_PORT}",
+    ];
+    Node::start(image, &options).health().expect_success();
+}
+
+#[test]
 fn volumes_at_the_usual_places_keep_the_data_of_a_removed_container() {
     let Some(image) = image_under_test() else {
         return;
