@@ -13,7 +13,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures_util::future::join_all;
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, join_all};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
@@ -32,14 +33,21 @@ use crate::quorum::QuorumView;
 
 /// How long the check waits for the metadata, and for the other brokers.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
+/// The least time between the beginnings of two checks, each of which reads all partitions.
+const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const CLIENT_ID: &str = "can-stop";
 
-/// The state between checks.
+/// The state between checks. One check runs at a time, and serves all requests that came before it,
+/// so clients cannot multiply the requests to other nodes.
 #[derive(Default)]
-pub(in crate::http) struct StopCheck {
-    /// The last findings, and when their check began. One check runs at a time, and serves all
-    /// requests that came before it, so clients cannot multiply the requests to other nodes.
-    last: Mutex<Option<(Instant, Findings)>>,
+pub(in crate::http) struct StopCheck(Mutex<Checks>);
+
+/// The newest checks, each with the time at which it began.
+#[derive(Default)]
+struct Checks {
+    /// The next request continues a check whose client has left.
+    running: Option<(Instant, BoxFuture<'static, Findings>)>,
+    finished: Option<(Instant, Findings)>,
 }
 
 #[derive(Default)]
@@ -51,21 +59,33 @@ struct Findings {
 }
 
 impl StopCheck {
-    pub(in crate::http) async fn answer(&self, node: &NodeView, accepts_losses: bool) -> Answer {
+    pub(in crate::http) async fn answer(
+        &self,
+        node: &Arc<NodeView>,
+        accepts_losses: bool,
+    ) -> Answer {
         let asked = clock::now();
-        let mut last = self.last.lock().await;
-        let checked = match last.take().filter(|(began, _)| *began > asked) {
-            Some(recent) => recent,
-            None => (clock::now(), Findings::of(node).await),
-        };
-        last.insert(checked).1.to_answer(accepts_losses)
+        let checks = &mut *self.0.lock().await;
+        loop {
+            match &checks.finished {
+                Some((began, findings)) if *began >= asked => {
+                    return findings.to_answer(accepts_losses);
+                }
+                Some((began, _)) => clock::sleep_until(*began + CHECK_INTERVAL_MIN).await,
+                None => {}
+            }
+            let begin = || (clock::now(), Findings::of(node.clone()).boxed());
+            let (began, check) = checks.running.get_or_insert_with(begin);
+            checks.finished = Some((*began, check.await));
+            checks.running = None;
+        }
     }
 }
 
 impl Findings {
-    async fn of(node: &NodeView) -> Self {
+    async fn of(node: Arc<NodeView>) -> Self {
         let mut findings = Self::default();
-        if let Err(reason) = findings.examine(node).await {
+        if let Err(reason) = findings.examine(&node).await {
             findings.obstacles.push(reason);
         }
         findings

@@ -4,6 +4,7 @@
 //! Replicas that catch up and coordinators that load do not count: both are normal work of a ready
 //! broker, and Kubernetes would take its address from the clients of all its other partitions.
 
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use super::answer::{Answer, Question};
 use crate::api::context::BrokerServices;
 use crate::http::view::NodeView;
 use crate::log::dirs::LogDirs;
+use crate::os::disk::Disk;
 use crate::os::tasks;
 use crate::quorum::{LeaderContact, QuorumView};
 use crate::replica::manager::ReplicaManager;
@@ -49,20 +51,24 @@ impl ReadinessCheck {
             false => controller_state(node, quorum),
         };
         let mut reasons = Vec::from_iter(missing_controller(quorum).into_iter().chain(of_role));
-        if let Some(replicas) = node.replicas.get() {
-            reasons.extend(self.check_directories(replicas.clone()).await);
-        }
+        let (metadata_dir, replicas) =
+            (quorum.data_directory().into(), node.replicas.get().cloned());
+        reasons.extend(self.check_directories(metadata_dir, replicas).await);
         reasons
     }
 
-    async fn check_directories(&self, replicas: Arc<ReplicaManager>) -> Vec<String> {
+    async fn check_directories(
+        &self,
+        metadata_dir: PathBuf,
+        replicas: Option<Arc<ReplicaManager>>,
+    ) -> Vec<String> {
         let check = async {
             let permit = self.disk_access.clone().acquire_owned().await;
-            let check = move || {
+            let check = async move {
                 let _permit = permit;
-                unusable_directories(replicas.dirs())
+                unusable_directories(&metadata_dir, replicas.as_deref().map(ReplicaManager::dirs))
             };
-            tasks::spawn_blocking(check).await
+            tasks::run_on_own_thread("readiness", check).await
         };
         match tokio::time::timeout(DISK_TIMEOUT, check).await {
             Ok(Ok(reasons)) => reasons,
@@ -157,9 +163,19 @@ fn metadata_lag(node: &NodeView, quorum: &QuorumView, end_offset: i64) -> Option
 }
 
 /// Blocks on the file systems.
-fn unusable_directories(dirs: &LogDirs) -> Vec<String> {
-    let online = dirs.dirs();
-    let reasons = dirs.paths().iter().filter_map(|path| {
+fn unusable_directories(metadata_dir: &Path, dirs: Option<&LogDirs>) -> Vec<String> {
+    let (paths, online) = dirs.map(|it| (it.paths(), it.dirs())).unwrap_or_default();
+    let is_full = || {
+        Disk.space(metadata_dir)
+            .is_ok_and(|it| it.usable < FREE_BYTES_MIN)
+    };
+    let of_metadata = (!paths.iter().any(|it| it == metadata_dir) && is_full()).then(|| {
+        format!(
+            "disk: the metadata directory {} is full",
+            metadata_dir.display()
+        )
+    });
+    let reasons = paths.iter().filter_map(|path| {
         let state = match online.iter().find(|dir| dir.path() == path) {
             None => "has failed".to_owned(),
             Some(dir) => match dir.space() {
@@ -171,5 +187,5 @@ fn unusable_directories(dirs: &LogDirs) -> Vec<String> {
         let path = path.display();
         Some(format!("disk: the log directory {path} {state}"))
     });
-    reasons.collect()
+    reasons.chain(of_metadata).collect()
 }
