@@ -69,6 +69,11 @@ impl Topics {
         self.by_name.get(name).copied()
     }
 
+    /// Whether no topic has changed between two images. Equal topics may also be unshared.
+    pub(crate) fn is_shared_with(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.by_id, &other.by_id)
+    }
+
     /// All topics, in arbitrary order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<Topic>> {
         self.by_id.values()

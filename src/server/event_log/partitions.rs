@@ -106,6 +106,9 @@ impl PartitionLog {
     fn compare(&self, before: &MetadataImage, after: &MetadataImage) {
         let mut changed = Vec::new();
         let options = after.configs.changed_since(&before.configs);
+        if options.is_empty() && after.topics.is_shared_with(&before.topics) {
+            return;
+        }
         let affects_all = options.iter().any(|it| it.kind == ResourceType::Broker);
         for topic in after.topics.iter() {
             let old = before.topics.topic_by_id(topic.id);
