@@ -1,4 +1,4 @@
-//! The first few names of a list of any length, for a line of the log.
+//! Lists of names of any length in the log: their first few, or all in several lines.
 
 use std::fmt::{self, Display};
 
@@ -6,6 +6,8 @@ use std::fmt::{self, Display};
 const NAMES_MAX: usize = 5;
 /// The longest topic name with a partition fits.
 const NAME_BYTES_MAX: usize = 260;
+/// The log cuts a field after 2,048 bytes.
+const LIST_BYTES_MAX: usize = 2000;
 
 /// Counts names and keeps the first ones. The text is `a, b, c, d, e and 995 more`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,11 +22,7 @@ impl Examples {
         if self.names.len() == NAMES_MAX {
             return;
         }
-        let name = name.to_string();
-        self.names.push(match name.len() > NAME_BYTES_MAX {
-            true => format!("{}...", &name[..name.floor_char_boundary(NAME_BYTES_MAX)]),
-            false => name,
-        });
+        self.names.push(shortened(name));
     }
 
     pub(crate) fn count(&self) -> usize {
@@ -55,6 +53,29 @@ impl Display for Examples {
     }
 }
 
+/// Joins all names into lists that each fit into a field of a line.
+pub(crate) fn complete_lists(names: impl IntoIterator<Item = impl Display>) -> Vec<String> {
+    let mut lists: Vec<String> = Vec::new();
+    for name in names.into_iter().map(shortened) {
+        match lists
+            .last_mut()
+            .filter(|it| it.len() + name.len() < LIST_BYTES_MAX)
+        {
+            Some(list) => list.extend([", ", &name]),
+            None => lists.push(name),
+        }
+    }
+    lists
+}
+
+fn shortened(name: impl Display) -> String {
+    let name = name.to_string();
+    match name.len() > NAME_BYTES_MAX {
+        true => format!("{}...", &name[..name.floor_char_boundary(NAME_BYTES_MAX)]),
+        false => name,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -66,6 +87,14 @@ mod tests {
         let many = Examples::from_iter(1..=1000);
         assert_eq!(many.to_string(), "1, 2, 3, 4, 5 and 995 more");
         assert_eq!(many.count(), 1000);
+    }
+
+    #[test]
+    fn complete_lists_have_every_name_in_few_lines() {
+        let lists = complete_lists(0..10_000);
+        assert!(lists.len() < 40 && lists.iter().all(|it| it.len() <= 2048));
+        let names = lists.iter().flat_map(|it| it.split(", "));
+        assert!(names.map(|it| it.parse::<i32>().unwrap()).eq(0..10_000));
     }
 
     #[test]

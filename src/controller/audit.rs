@@ -95,10 +95,12 @@ impl ControllerState {
         Some(match record {
             Record::Topic(topic) => {
                 let new = added.get(&topic.topic_id).copied().unwrap_or_default();
-                Change::new("created a topic", &topic.name).with_new(Some(format!(
-                    "id {}, partitions {}, replication factor {}",
-                    topic.topic_id, new.count, new.replication_factor
-                )))
+                Change::new("created a topic", &topic.name)
+                    .routine()
+                    .with_new(Some(format!(
+                        "id {}, partitions {}, replication factor {}",
+                        topic.topic_id, new.count, new.replication_factor
+                    )))
             }
             Record::RemoveTopic(removal) => {
                 let topic = self.image.topics.topic_by_id(removal.topic_id)?;
@@ -189,6 +191,7 @@ impl ControllerState {
         match meaning {
             PartitionChanges::Elections if after.leader != before.leader => Some(
                 Change::new("elected a leader", name)
+                    .routine()
                     .with_old(before.has_leader().then_some(before.leader))
                     .with_new(after.has_leader().then_some(after.leader)),
             ),
@@ -204,7 +207,9 @@ impl ControllerState {
                     action = "cancelled a reassignment";
                     original = without(&before.replicas, &before.removing);
                 }
-                let change = Change::new(action, name).with_old(Some(NodeId::list(&original)));
+                let change = Change::new(action, name)
+                    .routine()
+                    .with_old(Some(NodeId::list(&original)));
                 Some(change.with_new(Some(NodeId::list(&target))))
             }
             PartitionChanges::Elections | PartitionChanges::Consequences => None,

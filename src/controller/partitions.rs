@@ -230,6 +230,7 @@ impl ControllerState {
             warn!(
                 partition = %format_args!("{}-{index}", topic.name),
                 leader = leader.0,
+                data_at_risk = true,
                 "unclean election: records that the new leader lacks are lost"
             );
         }

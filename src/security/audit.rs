@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use tracing::{Level, event, info};
 
 use super::session::Session;
-use crate::base::examples::Examples;
+use crate::base::examples::{Examples, complete_lists};
 
 /// The logger of all administrative changes.
 pub(crate) const LOGGER: &str = "barnabas::audit";
@@ -36,6 +36,7 @@ pub(crate) struct Change {
     key: Option<String>,
     old: Option<String>,
     new: Option<String>,
+    is_routine: bool,
 }
 
 impl Requester {
@@ -72,12 +73,18 @@ impl Requester {
                 continue;
             }
             log_each!(Level::DEBUG);
-            let names: Examples = alike.iter().map(Change::name).collect();
-            info!(
-                target: LOGGER,
-                changes = alike.len(), names = names.text(), principal, %address, client_id, api,
-                "summary: {action}"
-            );
+            let names = alike.iter().map(Change::name);
+            let lists = match alike[0].is_routine {
+                true => vec![Examples::from_iter(names).to_string()],
+                false => complete_lists(names),
+            };
+            for names in lists {
+                info!(
+                    target: LOGGER,
+                    changes = alike.len(), names, principal, %address, client_id, api,
+                    "summary: {action}"
+                );
+            }
         }
     }
 }
@@ -90,7 +97,15 @@ impl Change {
             key: None,
             old: None,
             new: None,
+            is_routine: false,
         }
+    }
+
+    /// Marks a change that destroys nothing and grants nothing. Only a few of these are named in a
+    /// summary, whereas others cannot be hidden in a large request.
+    pub(crate) fn routine(self) -> Self {
+        let is_routine = true;
+        Self { is_routine, ..self }
     }
 
     pub(crate) fn with_key(self, key: impl Display) -> Self {
@@ -112,9 +127,10 @@ impl Change {
 
     /// The change in a summary.
     fn name(&self) -> String {
-        match &self.key {
-            Some(key) => format!("{} ({key})", self.resource),
-            None => self.resource.clone(),
+        match (&self.key, self.new.as_ref().filter(|_| !self.is_routine)) {
+            (Some(key), Some(new)) => format!("{} ({key}={new})", self.resource),
+            (Some(detail), None) | (None, Some(detail)) => format!("{} ({detail})", self.resource),
+            (None, None) => self.resource.clone(),
         }
     }
 }

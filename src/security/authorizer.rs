@@ -145,7 +145,17 @@ impl fmt::Display for LogLine<'_> {
             Resource::DelegationToken(id) => ("DelegationToken:LITERAL", id),
             Resource::User(owner) => ("User:LITERAL", owner),
         };
-        write!(f, "{kind}:{} for request = {api}", ClientText(name))
+        // Without quotes, such a name could pass for further fields of the line.
+        let quote = if name.contains([' ', '=', '(']) {
+            "\""
+        } else {
+            ""
+        };
+        write!(
+            f,
+            "{kind}:{quote}{}{quote} for request = {api}",
+            ClientText(name)
+        )
     }
 }
 

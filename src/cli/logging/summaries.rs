@@ -2,15 +2,16 @@
 //!
 //! A line is about such a subject if it has one of the fields in [`SUBJECTS`]. Of the lines with one
 //! message, the first ones of a period are written. The others are counted, and one line at the end of
-//! the period has their number and a few names.
+//! the period has their number and a few names. Lines with the field `data_at_risk` occur only once, so
+//! their summaries have all names.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use tracing::Level;
 
 use super::line::{Line, Value};
-use crate::base::examples::Examples;
+use crate::base::examples::{Examples, complete_lists};
 
 const PERIOD: Duration = Duration::from_secs(5);
 
@@ -35,6 +36,8 @@ struct Period {
     end: Instant,
     written: usize,
     omitted: Examples,
+    /// All omitted subjects, if their data is at risk.
+    at_risk: BTreeSet<String>,
 }
 
 /// The subject of a line, and the number of such lines that a period admits.
@@ -56,11 +59,15 @@ impl Summaries {
             end: now + PERIOD,
             written: 0,
             omitted: Examples::default(),
+            at_risk: BTreeSet::new(),
         });
         let is_written = period.written < lines_max;
         match is_written {
             true => period.written += 1,
             false => period.omitted.add(subject),
+        }
+        if !is_written && line.fields.iter().any(|(name, _)| *name == "data_at_risk") {
+            period.at_risk.insert(subject.to_owned());
         }
         is_written
     }
@@ -75,14 +82,24 @@ impl Summaries {
     pub(super) fn take_due(&mut self, now: Instant) -> Vec<Line> {
         let ended = self.0.extract_if(.., |_, period| period.end <= now);
         let ended = ended.filter(|(_, period)| period.omitted.count() > 0);
-        let summaries = ended.map(|((level, logger, message), Period { omitted, .. })| Line {
-            fields: vec![
-                ("omitted", Value::Literal(omitted.count().to_string())),
-                ("names", Value::String(omitted.to_string())),
-            ],
-            ..Line::new(level, logger, format_args!("summary: {message}"))
-        });
-        summaries.collect()
+        let mut summaries = Vec::new();
+        for ((level, logger, message), period) in ended {
+            let lists = match period.at_risk.is_empty() {
+                true => vec![period.omitted.to_string()],
+                false => complete_lists(&period.at_risk),
+            };
+            summaries.extend(lists.into_iter().map(|names| Line {
+                fields: vec![
+                    (
+                        "omitted",
+                        Value::Literal(period.omitted.count().to_string()),
+                    ),
+                    ("names", Value::String(names)),
+                ],
+                ..Line::new(level, logger, format_args!("summary: {message}"))
+            }));
+        }
+        summaries
     }
 
     /// Ends all periods early, and returns their summaries.
@@ -121,6 +138,22 @@ mod tests {
         assert_eq!(due, [expected]);
         assert!(summaries.0.is_empty(), "nothing is kept of an ended period");
         assert!(summaries.admit(&moved(0), now + PERIOD));
+    }
+
+    #[test]
+    fn every_partition_whose_data_is_at_risk_is_named() {
+        let (mut summaries, now) = (Summaries::default(), clock::now());
+        for index in 0..1010 {
+            let mut lost = line("lost", "partition", index);
+            lost.fields
+                .push(("data_at_risk", Value::Literal("true".to_owned())));
+            assert_eq!(summaries.admit(&lost, now), index < 10);
+        }
+        let lines = summaries.take_all(now);
+        let names = lines
+            .iter()
+            .flat_map(|it| it.fields[1].1.as_str().split(", "));
+        assert_eq!((lines.len(), BTreeSet::from_iter(names).len()), (4, 1000));
     }
 
     #[test]

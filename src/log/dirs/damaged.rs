@@ -22,6 +22,7 @@ impl LogDirs {
         error!(
             partition = %partition_dir.partition,
             %fault,
+            data_at_risk = true,
             "a log is damaged and its partition offline: stop the node and repair the log, or move its \
              directory out of the log directory. The replica is then copied from the leader; if it is \
              the only one, the partition starts empty"

@@ -79,7 +79,7 @@ impl ReplicaManager {
             }
             let directory = registration.directory(self.node);
             if directory == Some(EMPTY) && is_only_replica {
-                warn!(partition = %name, "the log of the only replica is still missing after a restart, the partition continues without its records");
+                warn!(partition = %name, data_at_risk = true, "the log of the only replica is still missing after a restart, the partition continues without its records");
             }
             let is_disk_gone = directory.is_some_and(|id| self.is_replaced_dir(id));
             let is_removed = !strays.contains(&name) && self.had_records(&name);
@@ -93,7 +93,7 @@ impl ReplicaManager {
                     self.report_lost_log((topic.id, index), name);
                 }
             } else if is_only_replica && directory.is_some_and(|id| self.is_usable_dir(id)) {
-                warn!(partition = %name, "the log of the only replica is missing, the partition continues without its records");
+                warn!(partition = %name, data_at_risk = true, "the log of the only replica is missing, the partition continues without its records");
             } else {
                 error!(
                     partition = %name,

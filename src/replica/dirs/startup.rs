@@ -80,7 +80,7 @@ impl ReplicaManager {
         for (topic_partition, log) in self.dirs.logs() {
             let known = self.find_local_replica(image, &topic_partition, log.topic_id);
             if known.is_none() {
-                warn!(partition = %topic_partition, "no replica of this partition is assigned to this node, its log is set aside as stray");
+                warn!(partition = %topic_partition, data_at_risk = true, "no replica of this partition is assigned to this node, its log is set aside as stray");
                 if let Err(fault) = self.dirs.mark_stray(&topic_partition) {
                     error!(partition = %topic_partition, %fault, "cannot set a stray log aside");
                 }

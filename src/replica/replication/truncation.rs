@@ -118,7 +118,7 @@ impl Partition {
         } else if truncation == Truncation::AfterMissedMarker {
             warn!(partition = %self.name, from, "the leader may have compacted the marker of an open transaction away, the whole log is copied again");
         } else if to < high_watermark {
-            warn!(partition = %self.name, from, to, high_watermark, "truncated committed records, which the leader does not have");
+            warn!(partition = %self.name, from, to, high_watermark, data_at_risk = true, "truncated committed records, which the leader does not have");
         } else if to < from {
             info!(partition = %self.name, from, to, "truncated records that the leader does not have");
         } else if to > from {

@@ -19,9 +19,10 @@ use kafka_protocol::messages::write_txn_markers_request::{
 use kafka_protocol::messages::{
     AlterClientQuotasRequest, AlterConfigsRequest, AlterUserScramCredentialsRequest, ApiKey,
     CreateDelegationTokenRequest, CreatePartitionsRequest, DeleteGroupsRequest,
-    ElectLeadersRequest, ExpireDelegationTokenRequest, LeaveGroupRequest, OffsetDeleteRequest,
-    RenewDelegationTokenRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
-    UnregisterBrokerRequest, UpdateFeaturesRequest, WriteTxnMarkersRequest, alter_configs_request,
+    DeleteTopicsRequest, ElectLeadersRequest, ExpireDelegationTokenRequest, LeaveGroupRequest,
+    OffsetDeleteRequest, RenewDelegationTokenRequest, SaslAuthenticateRequest,
+    SaslHandshakeRequest, UnregisterBrokerRequest, UpdateFeaturesRequest, WriteTxnMarkersRequest,
+    alter_configs_request,
 };
 use protocol_tests::acls::{self, ALLOW_EVERYONE, AUTHORIZER, acl};
 use protocol_tests::broker::free_port;
@@ -547,4 +548,22 @@ fn a_request_for_many_topics_gives_one_line() {
         lines.len() == 1 && has_fields(&lines[0], &summary),
         "{lines:?}"
     );
+}
+
+#[test]
+fn a_large_request_hides_no_deletion() {
+    skip_unless_barnabas!();
+    let mut broker = start_with_json(&[]);
+    let mut client = Connection::open(&broker);
+    let topics = (0..300).flat_map(|index| create_topics(&format!("topic-{index}"), 1).topics);
+    let creation = create_topics("", 1).with_topics(topics.collect());
+    client.call(7, &creation);
+    let names = creation.topics.into_iter().map(|it| it.name);
+    let deletion = DeleteTopicsRequest::default().with_timeout_ms(60_000);
+    client.call(5, &deletion.with_topic_names(names.collect()));
+    broker.stop();
+    let lines = find_all(&broker, &json!({"message": "summary: deleted a topic"}));
+    let names = lines.iter().map(|line| line["names"].as_str().unwrap());
+    let count: usize = names.map(|it| it.matches("topic-").count()).sum();
+    assert!(count == 300 && lines.len() < 10, "{lines:?}");
 }
