@@ -1,5 +1,5 @@
 //! What all other modules use: ids, deadlines, back-offs, rates, histograms, variable-length
-//! integers, a hash, regular expressions of topic names, and short lists of names for the log.
+//! integers, a hash, regular expressions of RE2 and Java, and short lists of names for the log.
 //!
 //! This module does no I/O, reads no clock and uses no random numbers, except to seed hash maps.
 
@@ -7,6 +7,7 @@ mod backoff;
 pub(crate) mod examples;
 pub(crate) mod histogram;
 pub(crate) mod ids;
+pub(crate) mod java_regex;
 mod lock_id;
 pub(crate) mod murmur2;
 pub(crate) mod rate;

@@ -6,7 +6,7 @@
 
 use regex_lite::{Captures, Regex};
 
-use super::pattern;
+use crate::base::java_regex;
 
 /// The rules of one listener. The first one that matches applies.
 #[derive(Debug)]
@@ -129,7 +129,7 @@ fn split_rule(text: &str) -> Result<(Option<Rule>, &str), InvalidRule> {
         pattern: pattern.to_owned(),
         why: why.to_string(),
     };
-    let translated = pattern::translate(pattern).map_err(|why| invalid(&why))?;
+    let translated = java_regex::translate(pattern).map_err(|why| invalid(&why))?;
     let compile = |regex: &str| Regex::new(regex).map_err(|why| invalid(&why));
     let replacement = Replacement {
         pattern: compile(&translated)?,

@@ -19,7 +19,6 @@
 //! - [`expiry`]: when those of a listener expire
 //! - [`name`]: the text of the names in them
 //! - [`mapping`]: the rules that turn such a name into a principal
-//! - [`pattern`]: Java's syntax of the patterns in these rules
 //! - [`identity`]: which certificates may replace others while the node runs
 //! - [`verify`]: the verifiers that rustls calls
 //! - [`trust`]: decides whether the certificate of a client or server is trusted
@@ -45,7 +44,6 @@ pub(crate) mod listener;
 pub(crate) mod mapping;
 mod name;
 pub(crate) mod outgoing;
-mod pattern;
 mod pbe;
 mod pem;
 mod pkcs12;
