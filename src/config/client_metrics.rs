@@ -46,7 +46,7 @@ pub(crate) fn is_plausible_pattern(pattern: &str) -> bool {
     let mut subject = false;
     while let Some(c) = rest.next() {
         let follows = match c {
-            '\\' => rest.next().is_some(),
+            '\\' => skip_escape(&mut rest),
             '[' => skip_class(&mut rest),
             '(' => {
                 groups += 1;
@@ -75,6 +75,18 @@ pub(crate) fn is_plausible_pattern(pattern: &str) -> bool {
         subject = true;
     }
     groups == 0
+}
+
+/// Skips what follows a backslash: a character, `p{Name}`, `x{20}`, or a quotation.
+fn skip_escape(rest: &mut std::str::Chars<'_>) -> bool {
+    let (first, text) = (rest.next(), rest.as_str());
+    let after = match first {
+        Some('Q') => Some(text.split_once(r"\E").map_or("", |(_, after)| after)),
+        Some('p' | 'P' | 'x') if text.starts_with('{') => text.split_once('}').map(|it| it.1),
+        Some(_) => Some(text),
+        None => None,
+    };
+    after.map(|after| *rest = after.chars()).is_some()
 }
 
 /// Skips a character class. A closing bracket at the beginning belongs to the class.
@@ -117,7 +129,21 @@ mod tests {
         ] {
             assert!(is_plausible_pattern(good), "{good}");
         }
-        for bad in ["[", "a(", "a)", "*a", r"a\", "a{1", "(*)", "a{x}"] {
+        for good in [r"\p{Digit}+", r"\x{20}", r"\Q(*\E", r"\Q["] {
+            assert!(is_plausible_pattern(good), "{good}");
+        }
+        for bad in [
+            r"\p{Digit",
+            r"\Qa\E(",
+            "[",
+            "a(",
+            "a)",
+            "*a",
+            r"a\",
+            "a{1",
+            "(*)",
+            "a{x}",
+        ] {
             assert!(!is_plausible_pattern(bad), "{bad}");
         }
     }
