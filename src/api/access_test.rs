@@ -46,6 +46,7 @@ use tokio::sync::watch;
 use super::context::{BrokerServices, NodeServices};
 use super::controller::{ActiveController, ControllerServices};
 use super::definition::find_api;
+use super::state::client_metrics::ClientMetrics;
 use super::state::fetch_session::FetchSessionCache;
 use super::table::APIS;
 use super::{ApiDispatcher, LocalDispatcher};
@@ -87,6 +88,11 @@ const ASK_NOTHING: &[(&str, &str)] = &[
     ("SaslAuthenticateRequest", "clients send it to authenticate"),
     ("RenewDelegationTokenRequest", "a token names its renewers"),
     ("ExpireDelegationTokenRequest", "a token names its renewers"),
+    (
+        "GetTelemetrySubscriptionsRequest",
+        "subscriptions select their clients",
+    ),
+    ("PushTelemetryRequest", "subscriptions select their clients"),
 ];
 
 /// The ACL for a permission of the client, such as `READ topic t` or `ALTER cluster`.
@@ -209,6 +215,7 @@ impl TestBroker {
             fetch_sessions: FetchSessionCache::new(10),
             reachability: Default::default(),
             creation_failures: Default::default(),
+            client_metrics: ClientMetrics::new(metadata.subscribe(), false, 0),
         };
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 9092));
         Self {
@@ -227,6 +234,7 @@ impl TestBroker {
                 end: Default::default(),
                 watches_exit: Default::default(),
                 traffic: Default::default(),
+                software: Default::default(),
             }),
             _parts: (node, quorum, dir),
         }

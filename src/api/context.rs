@@ -31,6 +31,7 @@ use crate::security::session::Session;
 use crate::security::tls::TlsListeners;
 
 use super::errors::partition_error;
+use super::state::client_metrics::ClientMetrics;
 use super::state::creation_failures::CreationFailures;
 use super::state::fetch_session::FetchSessionCache;
 use super::state::producer_ids::ProducerIdPool;
@@ -66,6 +67,13 @@ pub(crate) struct NodeServices {
     pub(crate) request_stats: Option<Arc<RequestStats>>,
 }
 
+impl NodeServices {
+    /// Whether the node serves metrics over HTTP.
+    pub(crate) fn serves_metrics(&self) -> bool {
+        self.request_stats.is_some()
+    }
+}
+
 /// The services of a running broker, shared by all requests.
 pub(crate) struct BrokerServices {
     pub(crate) node: Arc<NodeServices>,
@@ -78,6 +86,7 @@ pub(crate) struct BrokerServices {
     pub(crate) fetch_sessions: FetchSessionCache,
     pub(crate) reachability: Arc<ReachabilityHints>,
     pub(crate) creation_failures: CreationFailures,
+    pub(crate) client_metrics: Arc<ClientMetrics>,
 }
 
 /// The address of a node, as the requesting client sees it.

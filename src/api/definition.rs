@@ -1,7 +1,10 @@
 //! What the table of APIs says about each of them.
 
 use bytes::Bytes;
-use kafka_protocol::messages::{AddPartitionsToTxnRequest, FetchRequest, WriteTxnMarkersRequest};
+use kafka_protocol::messages::{
+    AddPartitionsToTxnRequest, FetchRequest, GetTelemetrySubscriptionsRequest,
+    PushTelemetryRequest, WriteTxnMarkersRequest,
+};
 use kafka_protocol::protocol::Request;
 
 use super::context::RequestContext;
@@ -40,6 +43,15 @@ impl Api {
                 self.handlers.controller.is_some() && self.key != VoterMessageRequest::KEY
             }
         }
+    }
+
+    /// Whether this API serves clients that push their metrics.
+    pub(super) fn is_telemetry(&self) -> bool {
+        [
+            GetTelemetrySubscriptionsRequest::KEY,
+            PushTelemetryRequest::KEY,
+        ]
+        .contains(&self.key)
     }
 
     /// Whether only nodes send this request to a kind of listener.

@@ -13,6 +13,7 @@
 //! - `admin`: topics, options, elections, reassignments and log directories.
 //! - `cluster`: metadata for clients, and the requests of other nodes.
 //! - `security`: SASL, ACLs and quotas.
+//! - `telemetry`: the metrics that clients push.
 //! - `versions`: ApiVersions.
 //! - `forward`: a broker passes a request to the active controller.
 //! - `envelope`: the controller executes a forwarded request.
@@ -54,6 +55,7 @@ pub(crate) mod state;
 pub(crate) mod stats;
 mod summary;
 mod table;
+mod telemetry;
 pub(crate) mod text;
 mod throttle;
 mod transactions;

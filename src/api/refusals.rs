@@ -5,8 +5,9 @@ use kafka_protocol::messages::{
     AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest,
     ConsumerGroupHeartbeatRequest, ControllerRegistrationRequest, DescribeAclsRequest,
     DescribeClusterRequest, DescribeDelegationTokenRequest, EndTxnRequest, EnvelopeRequest,
-    ExpireDelegationTokenRequest, FetchSnapshotRequest, HeartbeatRequest, LeaveGroupRequest,
-    ListConfigResourcesRequest, ListGroupsRequest, ListTransactionsRequest, OffsetDeleteRequest,
+    ExpireDelegationTokenRequest, FetchSnapshotRequest, GetTelemetrySubscriptionsRequest,
+    HeartbeatRequest, LeaveGroupRequest, ListConfigResourcesRequest, ListGroupsRequest,
+    ListTransactionsRequest, OffsetDeleteRequest, PushTelemetryRequest,
     RenewDelegationTokenRequest, SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest,
     UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
@@ -47,12 +48,14 @@ refusals! {
     EnvelopeRequest;
     ExpireDelegationTokenRequest;
     FetchSnapshotRequest;
+    GetTelemetrySubscriptionsRequest;
     HeartbeatRequest;
     LeaveGroupRequest;
     ListConfigResourcesRequest;
     ListGroupsRequest;
     ListTransactionsRequest;
     OffsetDeleteRequest;
+    PushTelemetryRequest;
     RenewDelegationTokenRequest;
     SaslAuthenticateRequest with error_message;
     SaslHandshakeRequest;

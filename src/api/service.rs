@@ -83,6 +83,7 @@ impl LocalDispatcher {
             end: Default::default(),
             watches_exit: Default::default(),
             traffic: Default::default(),
+            software: Default::default(),
         });
         Self {
             controller,

@@ -16,13 +16,14 @@ use kafka_protocol::messages::{
     DescribeTopicPartitionsRequest, DescribeTransactionsRequest,
     DescribeUserScramCredentialsRequest, ElectLeadersRequest, EndTxnRequest, EnvelopeRequest,
     EnvelopeResponse, ExpireDelegationTokenRequest, FetchRequest, FetchSnapshotRequest,
-    FindCoordinatorRequest, HeartbeatRequest, IncrementalAlterConfigsRequest,
-    InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest, ListConfigResourcesRequest,
-    ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest,
-    ListTransactionsRequest, MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest,
-    OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest, RenewDelegationTokenRequest,
-    SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest, TxnOffsetCommitRequest,
-    UnregisterBrokerRequest, UpdateFeaturesRequest, WriteTxnMarkersRequest,
+    FindCoordinatorRequest, GetTelemetrySubscriptionsRequest, HeartbeatRequest,
+    IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest,
+    ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest,
+    ListPartitionReassignmentsRequest, ListTransactionsRequest, MetadataRequest,
+    OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
+    ProduceRequest, PushTelemetryRequest, RenewDelegationTokenRequest, SaslAuthenticateRequest,
+    SaslHandshakeRequest, SyncGroupRequest, TxnOffsetCommitRequest, UnregisterBrokerRequest,
+    UpdateFeaturesRequest, WriteTxnMarkersRequest,
 };
 use kafka_protocol::protocol::HeaderVersion;
 
@@ -30,7 +31,9 @@ use super::context::NodeContext;
 use super::controller::ControllerContext;
 use super::definition::{Api, Handlers, Pipelining};
 use super::serve::{self, Reply};
-use super::{admin, cluster, data, envelope, forward, groups, security, transactions, versions};
+use super::{
+    admin, cluster, data, envelope, forward, groups, security, telemetry, transactions, versions,
+};
 use crate::protocol::error::Refusal;
 use crate::protocol::voter::VoterMessageRequest;
 
@@ -174,6 +177,8 @@ apis! {
     ConsumerGroupHeartbeatRequest       68 [0..=1]                 Broker; groups::consumer::heartbeat;
     ConsumerGroupDescribeRequest        69 [0..=1]                 Broker; groups::consumer::describe;
     ControllerRegistrationRequest       70 [0..=0]                 Controller; cluster::registration::register_controller;
+    GetTelemetrySubscriptionsRequest    71 [0..=0]                 Broker; telemetry::get_subscriptions;
+    PushTelemetryRequest                72 [0..=0]                 Broker; telemetry::push;
     AssignReplicasToDirsRequest         73 [0..=0]                 Controller; cluster::replica_changes::assign_to_dirs;
     ListConfigResourcesRequest          74 [0..=1]                 Broker; admin::configs::list_resources;
     DescribeTopicPartitionsRequest      75 [0..=0]                 Broker; cluster::metadata::describe_topic_partitions;

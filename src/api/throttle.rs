@@ -18,10 +18,11 @@ use kafka_protocol::messages::{
     DescribeQuorumResponse, DescribeTopicPartitionsResponse, DescribeTransactionsResponse,
     DescribeUserScramCredentialsResponse, ElectLeadersResponse, EndTxnResponse, EnvelopeResponse,
     ExpireDelegationTokenResponse, FetchResponse, FetchSnapshotResponse, FindCoordinatorResponse,
-    HeartbeatResponse, IncrementalAlterConfigsResponse, InitProducerIdResponse, JoinGroupResponse,
-    LeaveGroupResponse, ListConfigResourcesResponse, ListGroupsResponse, ListOffsetsResponse,
-    ListPartitionReassignmentsResponse, ListTransactionsResponse, MetadataResponse,
-    OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse, OffsetForLeaderEpochResponse,
+    GetTelemetrySubscriptionsResponse, HeartbeatResponse, IncrementalAlterConfigsResponse,
+    InitProducerIdResponse, JoinGroupResponse, LeaveGroupResponse, ListConfigResourcesResponse,
+    ListGroupsResponse, ListOffsetsResponse, ListPartitionReassignmentsResponse,
+    ListTransactionsResponse, MetadataResponse, OffsetCommitResponse, OffsetDeleteResponse,
+    OffsetFetchResponse, OffsetForLeaderEpochResponse, PushTelemetryResponse,
     RenewDelegationTokenResponse, SaslAuthenticateResponse, SaslHandshakeResponse,
     SyncGroupResponse, TxnOffsetCommitResponse, UnregisterBrokerResponse, UpdateFeaturesResponse,
     WriteTxnMarkersResponse,
@@ -86,6 +87,7 @@ with_throttle_time! {
     EndTxnResponse TxnOffsetCommitResponse DescribeTransactionsResponse ListTransactionsResponse
     AlterUserScramCredentialsResponse CreateDelegationTokenResponse DescribeDelegationTokenResponse
     ExpireDelegationTokenResponse RenewDelegationTokenResponse
+    GetTelemetrySubscriptionsResponse PushTelemetryResponse
 }
 
 without_throttle_time! {

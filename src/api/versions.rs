@@ -5,6 +5,8 @@
 //! - v3 the name of the client's software, features (KIP-511, KIP-584) · v4 supported features
 //!   whose lowest level is 0, which older clients cannot read (KAFKA-17492)
 
+use std::sync::Arc;
+
 use kafka_protocol::messages::api_versions_response::{
     ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
 };
@@ -20,6 +22,7 @@ use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::process_check::ProcessCheck;
 use crate::protocol::tags;
 use crate::quorum::LeaderContact;
+use crate::security::session::ClientSoftware;
 
 /// The first version with the name of the client's software, and with features.
 const FIRST_VERSION_WITH_SOFTWARE_NAME: i16 = 3;
@@ -35,7 +38,19 @@ pub(super) fn api_versions(
     if ctx.version >= FIRST_VERSION_WITH_SOFTWARE_NAME && !has_valid_software_name(request) {
         return Err(ErrorCode::InvalidRequest.into());
     }
-    let served = apis.iter();
+    let serves_metrics = ctx.node.serves_metrics();
+    if serves_metrics && ctx.version >= FIRST_VERSION_WITH_SOFTWARE_NAME {
+        ctx.session.software.get_or_init(|| {
+            Arc::new(ClientSoftware {
+                name: request.client_software_name.as_str().into(),
+                version: request.client_software_version.as_str().into(),
+            })
+        });
+    }
+    // As with a Kafka that has no receiver for them, clients then send no requests for telemetry.
+    let served = apis
+        .iter()
+        .filter(|api| serves_metrics || !api.is_telemetry());
     let served = served.filter(|api| api.is_listed_on(ctx.session.kind));
     let mut response = ApiVersionsResponse::default()
         .with_api_keys(served.map(to_api_version).collect())

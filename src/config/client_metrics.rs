@@ -9,12 +9,12 @@ config_keys! {
     ClientMetricsConfig, table CLIENT_METRICS_KEYS;
 
     /// The interval at which clients push their metrics.
-    "interval.ms" interval_ms: i32 = "300000", Between(100, 3_600_000), Dynamic, Telemetry;
+    "interval.ms" interval_ms: i32 = "300000", Between(100, 3_600_000), Dynamic;
     /// The clients that push metrics, as `property=pattern` pairs that must all match. Empty means
     /// all clients.
-    "match" match_: Vec<String> = "", ClientMatch, Dynamic, Telemetry;
+    "match" match_: Vec<String> = "", ClientMatch, Dynamic;
     /// The prefixes of the metrics that clients push; `*` for all, empty for none.
-    "metrics" metrics: Vec<String> = "", Any, Dynamic, Telemetry;
+    "metrics" metrics: Vec<String> = "", Any, Dynamic;
 }
 
 /// Parses `property=pattern` conditions. `is_valid_pattern` checks a regular expression.

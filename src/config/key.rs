@@ -108,7 +108,6 @@ pub(crate) enum Flag {
     Assertions,
     Share,
     Streams,
-    Telemetry,
     Throttles,
     Tiered,
 }
@@ -124,7 +123,6 @@ impl Flag {
             Self::Assertions => Some("this release does not request tokens with JWT assertions"),
             Self::Share => Some("this release does not support share groups"),
             Self::Streams => Some("this release does not support streams groups"),
-            Self::Telemetry => Some("this release does not collect client metrics"),
             Self::Throttles => Some("this release does not throttle replication"),
             Self::Tiered => Some("this release does not support tiered storage"),
         }

@@ -10,6 +10,13 @@ pub(crate) fn sort_like_kafka<T>(entries: &mut [T], name: impl Fn(&T) -> &str) {
     });
 }
 
+/// Sorts entries as a HashSet of Java does to which they are added in this order. That set grows
+/// one entry later, and keeps the order within a bucket.
+pub(crate) fn sort_like_java<T>(entries: &mut [T], name: impl Fn(&T) -> &str) {
+    let mask = bucket_count(entries.len().saturating_sub(1)) - 1;
+    entries.sort_by_key(|entry| bucket_hash(name(entry)) & mask);
+}
+
 /// The number of buckets: 16, doubled as long as the map would be at least three quarters full.
 fn bucket_count(entries: usize) -> u32 {
     let mut buckets: u32 = 16;

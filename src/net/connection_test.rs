@@ -112,6 +112,7 @@ pub(in crate::net) async fn register_connection(
         end: Default::default(),
         watches_exit: Default::default(),
         traffic: Default::default(),
+        software: Default::default(),
     };
     (guard, Arc::new(session))
 }

@@ -227,6 +227,7 @@ impl<S: Service> Acceptor<S> {
             end: Default::default(),
             watches_exit: Default::default(),
             traffic: Default::default(),
+            software: Default::default(),
         });
         let run = connection::serve_connection(guard, session, self.context.clone());
         self.context.tasks.spawn_on_worker(slot, "connection", run);

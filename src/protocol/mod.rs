@@ -13,6 +13,7 @@
 //! - `codec`: encodes and decodes the messages that the `kafka_protocol` crate does not have.
 //! - `error`: error codes and refusals.
 //! - `subscription`: subscriptions and assignments of consumer groups.
+//! - `otlp`: the metrics that clients push.
 //! - `voter`: the API for messages between controllers.
 //! - `tags`: fields added to Kafka's messages.
 //! - `process_check`: the field that shows whether a connection leads straight to a process.
@@ -25,6 +26,7 @@ pub(crate) mod fetch;
 pub(crate) mod follower_fetch;
 pub(crate) mod frame;
 pub(crate) mod header;
+pub(crate) mod otlp;
 pub(crate) mod process_check;
 pub(crate) mod produce;
 pub(crate) mod records;

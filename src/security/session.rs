@@ -40,6 +40,15 @@ pub(crate) struct Session {
     pub(crate) watches_exit: OnceLock<()>,
     /// The counters of the client, from its first request on, if the node serves metrics.
     pub(crate) traffic: OnceLock<Arc<ClientTraffic>>,
+    /// Set by ApiVersions on a node that serves metrics.
+    pub(crate) software: OnceLock<Arc<ClientSoftware>>,
+}
+
+/// The library of a client, in its own words (KIP-511).
+#[derive(Debug)]
+pub(crate) struct ClientSoftware {
+    pub(crate) name: Box<str>,
+    pub(crate) version: Box<str>,
 }
 
 /// Reports the end of a session. It allocates nothing until it is watched.

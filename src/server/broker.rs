@@ -14,6 +14,7 @@ use super::publish::{BrokerParts, Publisher};
 use super::{assignments, authorization, registration, security_hints, settings, unsupported};
 use crate::api::ApiDispatcher;
 use crate::api::context::BrokerServices;
+use crate::api::state::client_metrics::ClientMetrics;
 use crate::api::state::fetch_session::FetchSessionCache;
 use crate::client::ControllerRoute;
 use crate::coordinator::group::MetadataView;
@@ -137,6 +138,11 @@ impl Broker {
             producer_ids: Default::default(),
             reachability: Default::default(),
             creation_failures: Default::default(),
+            client_metrics: ClientMetrics::new(
+                node.applied.subscribe(),
+                node.request_stats.is_some(),
+                config.telemetry_max_bytes,
+            ),
             fetch_sessions: FetchSessionCache::new(
                 config.max_incremental_fetch_session_cache_slots,
             ),

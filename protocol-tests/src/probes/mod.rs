@@ -264,7 +264,9 @@ impl<'a> ScenarioRunner<'a> {
         if let Some(taken) = entry.text("take") {
             return self.skipped.get(taken).cloned();
         }
-        if entry.outcome() == "closed" || self.served.contains(&entry.key()) {
+        // Brokers respond to this API also when ApiVersions does not list it.
+        let is_unlisted = entry.api() == "GetTelemetrySubscriptions";
+        if entry.outcome() == "closed" || is_unlisted || self.served.contains(&entry.key()) {
             return None;
         }
         let api = entry.api().to_owned();

@@ -4,7 +4,9 @@
 //! - `producer_ids`: the block of producer ids that this broker hands out.
 //! - `reachability`: the address that clients get, and whether they come back to it.
 //! - `creation_failures`: logs why a missing topic cannot be created.
+//! - `client_metrics`: the metrics that clients push.
 
+pub(crate) mod client_metrics;
 pub(super) mod creation_failures;
 pub(crate) mod fetch_session;
 pub(super) mod producer_ids;

@@ -119,7 +119,7 @@ macro_rules! node_keys {
     /// The largest token in bytes that a client may send during SASL authentication.
     "sasl.server.max.receive.size" sasl_server_max_receive_size: i32 = "524288", Any, ReadOnly;
     /// The largest push of client metrics in bytes.
-    "telemetry.max.bytes": i32 = "1048576", AtLeast(1), ReadOnly, Telemetry;
+    "telemetry.max.bytes" telemetry_max_bytes: i32 = "1048576", AtLeast(1), ReadOnly;
     /// The number of finished fetch requests after which waiting lists are purged.
     "fetch.purgatory.purge.interval.requests": i32 = "1000", Any, ReadOnly, Inert;
     /// The number of finished produce requests after which waiting lists are purged.

@@ -3,6 +3,7 @@
 //! The exporter's recorder is not used, only its formatting: it cannot take histograms that are
 //! counted elsewhere, and it would keep series after the end of what they describe.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use metrics::{Key, Label};
 use metrics_exporter_prometheus::LabelSet;
 use metrics_exporter_prometheus::formatting::{
-    write_help_line, write_metric_line, write_type_line,
+    sanitize_label_value, write_help_line, write_metric_line, write_type_line,
 };
 
 use super::table::{Kind, METRICS, Metric};
@@ -25,6 +26,8 @@ const ESCAPE: char = char::REPLACEMENT_CHARACTER;
 /// The samples so far, by metric: the format demands that those of one metric are adjacent.
 pub(super) struct Exposition {
     lines: Vec<String>,
+    /// The text of the metrics that clients have pushed, by name.
+    pushed: BTreeMap<String, String>,
 }
 
 /// The value of a label. Different texts have different values, and none can end its label or line.
@@ -40,6 +43,7 @@ impl Exposition {
     pub(super) fn new() -> Self {
         Self {
             lines: vec![String::new(); METRICS.len()],
+            pushed: BTreeMap::new(),
         }
     }
 
@@ -78,6 +82,17 @@ impl Exposition {
         self.write(metric, Some("count"), &labels, None, count);
     }
 
+    /// Adds a sample that a client has pushed. [`LabelValue::append_as`] writes its labels.
+    pub(super) fn add_pushed(&mut self, name: &str, kind: Kind, labels: &str, value: f64) {
+        let out = self.pushed.entry(name.to_owned()).or_default();
+        if out.is_empty() {
+            write_help_line(out, name, None, None, "Pushed by clients.");
+            write_type_line(out, name, None, None, kind.name());
+        }
+        // `Display` would write a huge value with hundreds of digits.
+        let _ = writeln!(out, "{name}{{{labels}}} {value:?}");
+    }
+
     /// Reports how many things of a kind a cap has left out.
     pub(super) fn omit(&mut self, kind: &str, count: usize) {
         self.add(Metric::Omitted, &[&kind.into()], count);
@@ -107,7 +122,17 @@ impl Exposition {
                 text.push_str(&lines);
             }
         }
+        text.extend(self.pushed.into_values());
         text
+    }
+}
+
+impl LabelValue {
+    /// Appends a label with this value to a list of labels.
+    pub(super) fn append_as(&self, name: &str, labels: &mut String) {
+        let separator = if labels.is_empty() { "" } else { "," };
+        let value = sanitize_label_value(&self.0);
+        labels.extend([separator, name, "=\"", &value, "\""]);
     }
 }
 

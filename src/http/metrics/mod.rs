@@ -11,6 +11,7 @@
 //!
 //! The values, by subject:
 //! - `requests`: requests, clients and listeners.
+//! - `clients`: what clients have pushed.
 //! - `replicas`: topics and partitions.
 //! - `groups`: groups.
 //! - `lag`: how far they are behind.
@@ -20,6 +21,7 @@
 
 mod busiest;
 mod caps;
+mod clients;
 mod exposition;
 mod groups;
 mod lag;

@@ -8,6 +8,7 @@ use tokio::sync::Mutex;
 
 use super::busiest::Ranking;
 use super::caps::Caps;
+use super::clients::{self, InstanceRanking};
 use super::exposition::Exposition;
 use super::groups::GroupMetrics;
 use super::recent::Readings;
@@ -30,6 +31,7 @@ struct History {
     groups: GroupMetrics,
     replicas: ReplicaMetrics,
     clients: Ranking<ClientName>,
+    instances: InstanceRanking,
     busy_times: Readings<Duration>,
     quorum: Readings<QuorumCounts>,
 }
@@ -42,6 +44,7 @@ impl Scraper {
             groups: GroupMetrics::default(),
             replicas: ReplicaMetrics::default(),
             clients: Ranking::default(),
+            instances: Ranking::default(),
             busy_times: Readings::new(now),
             quorum: Readings::new(now),
         })))
@@ -118,6 +121,10 @@ impl History {
             requests::collect_certificates(out, &services.tls);
             requests::collect_requests(out, stats);
             requests::collect_clients(out, stats, &mut self.clients, (now, caps.clients));
+            if let Some(broker) = node.broker.get() {
+                let sources = (&*broker.client_metrics, &stats.clients);
+                clients::collect(out, sources, &mut self.instances, (now, caps.clients));
+            }
         }
     }
 }

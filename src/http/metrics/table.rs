@@ -138,6 +138,14 @@ metrics! {
         /// seconds since 1970; at most the 20 earliest of each store.
         CertificateExpiry: Gauge "barnabas_certificate_expiry_timestamp_seconds" [listener, store, subject];
     }
+    "Metrics that clients push" {
+        /// Clients that have asked this broker for their subscription, or have pushed to it.
+        ClientInstances: Gauge "kafka_server_client_metrics_instance_count";
+        /// Pushes that were refused because their subscription had changed. The value only grows.
+        UnknownSubscriptions: Gauge "kafka_server_client_metrics_unknown_subscription_request_count";
+        /// Values in accepted pushes that were invalid or beyond a limit.
+        DroppedClientValues: Counter "barnabas_client_metrics_dropped_values_total";
+    }
     "Groups" {
         /// Offset that a group has committed.
         CommittedOffset: Gauge "kafka_consumergroup_current_offset" [consumergroup, topic, partition];
@@ -340,8 +348,8 @@ metrics! {
         DiskReadBytes: Gauge "kafka_server_kafkaserver_linux_disk_read_bytes";
         /// Bytes written to disks. The value only grows.
         DiskWriteBytes: Gauge "kafka_server_kafkaserver_linux_disk_write_bytes";
-        /// Topics, partitions, groups, group_topics, group_partitions or clients that have no series
-        /// because of a cap.
+        /// Topics, partitions, groups, group_topics, group_partitions, clients or client_instances
+        /// that have no series because of a cap.
         Omitted: Gauge "barnabas_metrics_omitted" [kind];
     }
 }

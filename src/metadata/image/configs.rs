@@ -95,6 +95,20 @@ impl Configs {
         self.options_of(resource)?.get(name).map(String::as_str)
     }
 
+    /// Whether no option has changed between the two. False does not mean that any differs.
+    pub(crate) fn is_clone_of(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    /// The names and options of the resources of one type, in any order.
+    pub(crate) fn of_type(
+        &self,
+        kind: ResourceType,
+    ) -> impl Iterator<Item = (&str, &Arc<DynamicOptions>)> {
+        let all = self.0.iter().filter(move |(it, _)| it.kind == kind);
+        all.map(|(resource, options)| (resource.name.as_str(), options))
+    }
+
     /// All resources that have dynamic options, sorted.
     pub(crate) fn sorted(&self) -> Vec<(&Resource, &Arc<DynamicOptions>)> {
         let mut all: Vec<_> = self.0.iter().collect();

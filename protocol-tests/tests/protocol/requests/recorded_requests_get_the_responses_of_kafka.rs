@@ -43,7 +43,6 @@ const MISSING_APIS: &[&str] = &[
     "AlterShareGroupOffsets",
     "DeleteShareGroupOffsets",
     "DescribeShareGroupOffsets",
-    "GetTelemetrySubscriptions",
     "ReadShareGroupState",
     "RemoveRaftVoter",
     "ShareAcknowledge",
@@ -53,7 +52,7 @@ const MISSING_APIS: &[&str] = &[
 ];
 
 /// The number of probes that Barnabas matches. A skipped step also skips those that depend on it.
-const MATCHES: usize = 1027;
+const MATCHES: usize = 1028;
 
 /// The scenarios that race with short timeouts or pauses in the recording, which a stall can outlast.
 const TIMED: &[&str] = &[

@@ -1,0 +1,432 @@
+//! The clients that have asked for their subscription, with their latest series. The checks of
+//! their requests, and the order of these checks, are those of Kafka's ClientMetricsManager.
+//!
+//! | event | effect on the instance |
+//! |---|---|
+//! | a request with an unknown id | It begins, and belongs to the user of the request. |
+//! | any subscription changes | It is no longer throttled. Its series end if other metrics are asked of it. |
+//! | a terminating push | Its series end, and its next push is refused. |
+//! | the end of the connection of its last request | It ends. |
+//! | no request for three intervals and at least a minute | It ends. |
+//! | too many instances of its connection or of the node | It ends if it is the one with the oldest request. |
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::series::{
+    CLIENT_LABELS, DropReason, Dropped, LABEL_VALUE_BYTES_MAX, PushedSeries, SERIES_BYTES_MAX,
+    SERIES_MAX, Series, label_value,
+};
+use super::subscriptions::{Client, ClientSubscription, Subscriptions};
+use crate::base::Uuid;
+use crate::protocol::error::ErrorCode;
+use crate::protocol::otlp::MetricKind;
+use crate::protocol::records::compress::Codec;
+
+/// The size of Kafka's cache of instances.
+pub(super) const INSTANCES_MAX: usize = 16_384;
+/// A client has one instance. The limit keeps one connection from displacing those of others.
+pub(super) const INSTANCES_OF_CONNECTION_MAX: usize = 8;
+/// The memory for the series of all clients.
+pub(super) const ALL_SERIES_BYTES_MAX: usize = 32 << 20;
+const EXPIRY_MIN: Duration = Duration::from_secs(60);
+const EXPIRY_INTERVALS: u32 = 3;
+/// Java's client counts whole milliseconds, so its interval can be this much shorter.
+const CLOCK_TOLERANCE: Duration = Duration::from_millis(1);
+
+/// The addresses of the client and of the node.
+pub(super) type ConnectionId = (SocketAddr, SocketAddr);
+
+/// Clients choose their instance ids, so each user has its own.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct InstanceKey {
+    pub(super) id: Uuid,
+    pub(super) user: Arc<str>,
+}
+
+/// The sender of a request.
+pub(super) struct Sender {
+    pub(super) client: Client,
+    pub(super) user: Arc<str>,
+    pub(super) connection: ConnectionId,
+}
+
+impl Sender {
+    fn key(&self) -> InstanceKey {
+        InstanceKey {
+            id: self.client.instance_id,
+            user: self.user.clone(),
+        }
+    }
+}
+
+/// A push without its metrics.
+#[derive(Clone, Copy)]
+pub(super) struct Push {
+    pub(super) subscription_id: i32,
+    pub(super) is_terminating: bool,
+    /// `None` for an unknown codec.
+    pub(super) codec: Option<Codec>,
+    pub(super) is_too_large: bool,
+}
+
+/// The latest series of an instance.
+pub(crate) struct InstanceSeries {
+    pub(crate) user: Arc<str>,
+    pub(crate) client: Client,
+    pub(crate) began: Instant,
+    pub(crate) series: Arc<[Series]>,
+}
+
+impl InstanceSeries {
+    /// The labels that each series has besides its own. They differ between any two instances.
+    pub(crate) fn labels(&self) -> impl Iterator<Item = (&'static str, Cow<'_, str>)> {
+        client_labels(&self.client, &self.user)
+    }
+}
+
+/// The instances of a broker. Trees instead of hash maps return their memory as clients leave.
+#[derive(Default)]
+pub(super) struct Instances {
+    pub(super) subscriptions: Subscriptions,
+    by_key: BTreeMap<InstanceKey, Box<Instance>>,
+    by_expiry: BTreeSet<(Instant, InstanceKey)>,
+    by_last_request: BTreeSet<(Instant, InstanceKey)>,
+    /// The open connections that have sent a request, each with its instances from old to new.
+    by_connection: BTreeMap<ConnectionId, Vec<InstanceKey>>,
+    series_bytes: usize,
+}
+
+struct Instance {
+    client: Client,
+    connection: ConnectionId,
+    began: Instant,
+    last_request: Instant,
+    expiry: Instant,
+    subscription: Arc<ClientSubscription>,
+    subscriptions_version: u64,
+    pace: Pace,
+    series: Arc<[Series]>,
+    series_bytes: usize,
+    has_dropped_series: bool,
+}
+
+/// Decides whether a request comes too early.
+#[derive(Default)]
+struct Pace {
+    /// The last request that was in time.
+    last_accepted: Option<Instant>,
+    /// Whether that request was a push. Clients choose a random time for their first push.
+    has_pushed: bool,
+    /// Whether the last error demands that the client asks for its subscription again.
+    must_ask_again: bool,
+    is_terminating: bool,
+}
+
+impl Instances {
+    pub(super) fn count(&self) -> usize {
+        self.by_key.len()
+    }
+
+    pub(super) fn has_connection(&self, connection: ConnectionId) -> bool {
+        self.by_connection.contains_key(&connection)
+    }
+
+    /// Handles GetTelemetrySubscriptions.
+    pub(super) fn subscribe(
+        &mut self,
+        sender: &Sender,
+        now: Instant,
+    ) -> Result<Arc<ClientSubscription>, ErrorCode> {
+        let instance = self.request_received(sender, now);
+        let pace = &mut instance.pace;
+        if pace.is_due(&instance.subscription, now) {
+            (pace.last_accepted, pace.has_pushed) = (Some(now), false);
+        } else if !pace.must_ask_again {
+            return Err(ErrorCode::ThrottlingQuotaExceeded);
+        }
+        pace.must_ask_again = false;
+        Ok(instance.subscription.clone())
+    }
+
+    /// Checks a push before its metrics are decoded.
+    pub(super) fn admit_push(
+        &mut self,
+        sender: &Sender,
+        push: Push,
+        now: Instant,
+    ) -> Result<Arc<ClientSubscription>, ErrorCode> {
+        if [Uuid::ZERO, Uuid::ONE].contains(&sender.client.instance_id) {
+            return Err(ErrorCode::InvalidRequest);
+        }
+        let instance = self.request_received(sender, now);
+        let checked = instance.check_push(push, now);
+        instance.pace.is_terminating = push.is_terminating;
+        instance.pace.must_ask_again = matches!(
+            checked,
+            Err(ErrorCode::UnknownSubscriptionId | ErrorCode::UnsupportedCompressionType)
+        );
+        let subscription = instance.subscription.clone();
+        if push.is_terminating {
+            self.series_bytes -= instance.replace_series(Vec::new());
+        }
+        checked.map(|()| subscription)
+    }
+
+    /// Stores the series of a push that was admitted with `subscription`. Returns what is left
+    /// out; with a reason only for the first push of the instance that loses series.
+    pub(super) fn store(
+        &mut self,
+        sender: &Sender,
+        subscription: &ClientSubscription,
+        pushed: PushedSeries,
+    ) -> Dropped {
+        let instance = self.by_key.get_mut(&sender.key());
+        let instance = instance.filter(|it| {
+            !it.pace.is_terminating && it.subscription.metrics == subscription.metrics
+        });
+        let Some(instance) = instance else {
+            return Dropped::default();
+        };
+        let of_others = self.series_bytes - instance.series_bytes;
+        let bytes_max = SERIES_BYTES_MAX.min(ALL_SERIES_BYTES_MAX - of_others);
+        let count_max = series_max(&instance.client, &sender.user);
+        let (series, mut dropped) = merge(
+            &instance.series,
+            pushed,
+            Room {
+                count_max,
+                bytes_max,
+            },
+        );
+        instance.replace_series(series);
+        self.series_bytes = of_others + instance.series_bytes;
+        if instance.has_dropped_series {
+            dropped.first_reason = None;
+        }
+        instance.has_dropped_series |= dropped.count > 0;
+        dropped
+    }
+
+    pub(super) fn connection_ended(&mut self, connection: ConnectionId) {
+        for key in self.by_connection.remove(&connection).unwrap_or_default() {
+            self.remove(&key);
+        }
+    }
+
+    /// The series of all instances that have any.
+    pub(super) fn series(&mut self, now: Instant) -> Vec<InstanceSeries> {
+        self.remove_expired(now);
+        let mut all = Vec::new();
+        for (key, instance) in &mut self.by_key {
+            if !instance.series.is_empty() {
+                self.series_bytes -= instance.follow(&self.subscriptions);
+            }
+            if !instance.series.is_empty() {
+                all.push(InstanceSeries {
+                    user: key.user.clone(),
+                    client: instance.client.clone(),
+                    began: instance.began,
+                    series: instance.series.clone(),
+                });
+            }
+        }
+        all
+    }
+
+    /// Finds or creates the instance of a request, and postpones its expiry.
+    fn request_received(&mut self, sender: &Sender, now: Instant) -> &mut Instance {
+        self.remove_expired(now);
+        let key = sender.key();
+        let instance = self.remove(&key);
+        let mut instance =
+            instance.unwrap_or_else(|| Box::new(Instance::new(sender, &self.subscriptions, now)));
+        instance.follow(&self.subscriptions);
+        instance.connection = sender.connection;
+        instance.last_request = now;
+        instance.expiry = now + EXPIRY_MIN.max(instance.subscription.interval() * EXPIRY_INTERVALS);
+
+        if let Some(displaced) = self.displaced_by_one_of(sender.connection) {
+            self.remove(&displaced.clone());
+        }
+        self.by_expiry.insert((instance.expiry, key.clone()));
+        self.by_last_request.insert((now, key.clone()));
+        let of_connection = self.by_connection.entry(sender.connection).or_default();
+        of_connection.push(key.clone());
+        self.series_bytes += instance.series_bytes;
+        self.by_key.entry(key).or_insert(instance)
+    }
+
+    /// The instance that must end to make room for a further one of a connection.
+    fn displaced_by_one_of(&self, connection: ConnectionId) -> Option<&InstanceKey> {
+        match self.by_connection.get(&connection) {
+            Some(keys) if keys.len() >= INSTANCES_OF_CONNECTION_MAX => keys.first(),
+            _ if self.count() >= INSTANCES_MAX => self.by_last_request.first().map(|(_, key)| key),
+            _ => None,
+        }
+    }
+
+    fn remove_expired(&mut self, now: Instant) {
+        while let Some((_, key)) = self.by_expiry.first().filter(|(at, _)| *at <= now) {
+            self.remove(&key.clone());
+        }
+    }
+
+    fn remove(&mut self, key: &InstanceKey) -> Option<Box<Instance>> {
+        let instance = self.by_key.remove(key)?;
+        self.by_expiry.remove(&(instance.expiry, key.clone()));
+        self.by_last_request
+            .remove(&(instance.last_request, key.clone()));
+        if let Some(keys) = self.by_connection.get_mut(&instance.connection) {
+            keys.retain(|other| other != key);
+        }
+        self.series_bytes -= instance.series_bytes;
+        Some(instance)
+    }
+
+    /// Whether nothing is stored of any client.
+    #[cfg(test)]
+    pub(super) fn is_empty(&self) -> bool {
+        let sizes = [
+            self.by_key.len(),
+            self.by_expiry.len(),
+            self.by_last_request.len(),
+            self.by_connection.len(),
+            self.series_bytes,
+        ];
+        sizes == [0; 5]
+    }
+}
+
+impl Instance {
+    fn new(sender: &Sender, subscriptions: &Subscriptions, now: Instant) -> Self {
+        Self {
+            client: sender.client.clone(),
+            connection: sender.connection,
+            began: now,
+            last_request: now,
+            expiry: now,
+            subscription: Arc::new(subscriptions.of_client(&sender.client)),
+            subscriptions_version: subscriptions.version(),
+            pace: Pace::default(),
+            series: Arc::default(),
+            series_bytes: 0,
+            has_dropped_series: false,
+        }
+    }
+
+    /// Applies changes of the subscriptions. Returns the bytes of the series that have ended.
+    fn follow(&mut self, subscriptions: &Subscriptions) -> usize {
+        if self.subscriptions_version == subscriptions.version() {
+            return 0;
+        }
+        let subscription = Arc::new(subscriptions.of_client(&self.client));
+        let previous = std::mem::replace(&mut self.subscription, subscription);
+        self.subscriptions_version = subscriptions.version();
+        self.pace = Pace::default();
+        match previous.metrics == self.subscription.metrics {
+            true => 0,
+            false => self.replace_series(Vec::new()),
+        }
+    }
+
+    fn check_push(&mut self, push: Push, now: Instant) -> Result<(), ErrorCode> {
+        let pace = &mut self.pace;
+        if pace.is_terminating {
+            return Err(ErrorCode::InvalidRequest);
+        }
+        if !pace.has_pushed || pace.is_due(&self.subscription, now) {
+            (pace.last_accepted, pace.has_pushed) = (Some(now), true);
+        } else if !push.is_terminating {
+            return Err(ErrorCode::ThrottlingQuotaExceeded);
+        }
+        if push.subscription_id != self.subscription.id {
+            return Err(ErrorCode::UnknownSubscriptionId);
+        }
+        push.codec.ok_or(ErrorCode::UnsupportedCompressionType)?;
+        match push.is_too_large {
+            true => Err(ErrorCode::TelemetryTooLarge),
+            false => Ok(()),
+        }
+    }
+
+    /// Returns the bytes of the previous series.
+    fn replace_series(&mut self, series: Vec<Series>) -> usize {
+        let bytes = series.iter().map(Series::bytes).sum();
+        self.series = series.into();
+        std::mem::replace(&mut self.series_bytes, bytes)
+    }
+}
+
+impl Pace {
+    fn is_due(&self, subscription: &ClientSubscription, now: Instant) -> bool {
+        let last = self.last_accepted;
+        last.is_none_or(|last| now + CLOCK_TOLERANCE >= last + subscription.interval())
+    }
+}
+
+fn client_labels<'a>(
+    client: &'a Client,
+    user: &'a str,
+) -> impl Iterator<Item = (&'static str, Cow<'a, str>)> {
+    let values: [Cow<'a, str>; CLIENT_LABELS.len()] = [
+        label_value(client.id.as_bytes()).into(),
+        client.instance_id.to_string().into(),
+        client.software_name().into(),
+        client.software_version().into(),
+        user.into(),
+    ];
+    CLIENT_LABELS.into_iter().zip(values)
+}
+
+/// A scrape repeats the labels of a client in each series, so long ones allow fewer series.
+fn series_max(client: &Client, user: &str) -> usize {
+    let labels = client_labels(client, user);
+    let bytes = labels.map(|(name, value)| name.len() + value.len().min(LABEL_VALUE_BYTES_MAX));
+    SERIES_MAX.min(SERIES_BYTES_MAX / bytes.sum::<usize>())
+}
+
+/// The limits for the series of one instance.
+struct Room {
+    count_max: usize,
+    bytes_max: usize,
+}
+
+/// The series of a push that fit into `room`, and then the previous counters whose names the
+/// push lacks, because franz-go omits a counter that has not changed.
+fn merge(previous: &[Series], pushed: PushedSeries, room: Room) -> (Vec<Series>, Dropped) {
+    let PushedSeries {
+        mut series,
+        mut dropped,
+    } = pushed;
+    for _ in series.drain(room.count_max.min(series.len())..) {
+        dropped.add(DropReason::ClientLimit);
+    }
+    let mut bytes_left = room.bytes_max;
+    let mut fits = |series: &Series| {
+        let rest = bytes_left.checked_sub(series.bytes());
+        rest.inspect(|rest| bytes_left = *rest).is_some()
+    };
+    series.retain(|series| {
+        let is_kept = fits(series);
+        if !is_kept {
+            dropped.add(DropReason::NodeLimit);
+        }
+        is_kept
+    });
+    let is_omitted = |old: &Series| {
+        series
+            .binary_search_by(|it| it.name.cmp(&old.name))
+            .is_err()
+    };
+    let counters = previous
+        .iter()
+        .filter(|it| it.kind() == MetricKind::Counter);
+    let kept = counters.filter(|old| is_omitted(old) && fits(old));
+    let kept: Vec<_> = kept.take(room.count_max - series.len()).cloned().collect();
+    series.extend(kept);
+    (series, dropped)
+}
