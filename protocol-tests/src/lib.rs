@@ -40,6 +40,7 @@ mod skip;
 pub mod slow_disk;
 pub mod stock;
 pub mod storage;
+pub mod telemetry;
 pub mod text;
 pub mod tool_comparison;
 pub mod tool_steps;

@@ -17,6 +17,7 @@ use crate::wire::{Connection, create_topics, str_bytes, topic_name};
 pub const TOPIC: i8 = 2;
 pub const BROKER: i8 = 4;
 pub const BROKER_LOGGER: i8 = 8;
+pub const CLIENT_METRICS: i8 = 16;
 pub const GROUP: i8 = 32;
 
 /// Operations on an option (AlterConfigOp.OpType).

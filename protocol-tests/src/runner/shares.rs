@@ -42,6 +42,7 @@ const SHARES: &[(&str, Share)] = &[
     ("groups_read_every_record", Share::None),
     ("groups_outlast_a_full_disk", Share::None),
     ("clients_keep_to_their_quotas", Share::None),
+    ("the_metrics_of_librdkafka_and_franz_go_appear_and_end", Share::None),
     ("kcat_returns_every_byte", Share::None),
     ("clients_log_in::sessions", Share::None),
     ("protocol::containers", Share::None),

@@ -2,10 +2,12 @@
 
 mod administration_takes_effect_at_once;
 mod built_in_tools_match_kafka;
+mod clients_push_their_metrics;
 mod controller_responses_match_kafka;
 mod log_levels_can_be_changed;
 mod metadata_changes_are_atomic_for_clients;
 mod prometheus_reads_the_metrics;
 mod reported_administration_bugs_are_absent;
+mod telemetry_requests_match_kafka;
 mod tools_match_kafka;
 mod top_and_capacity_read_a_cluster;

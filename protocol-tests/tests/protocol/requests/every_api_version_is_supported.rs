@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
-use protocol_tests::Broker;
+use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::quotas::alteration;
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
 use protocol_tests::wire::{
@@ -30,7 +30,7 @@ fn add_request<R: Request + 'static>(
 
 #[test]
 fn every_listed_api_version_gets_a_valid_response() {
-    let broker = Broker::start();
+    let (broker, _) = MetricsEndpoint::start(&[]);
     let mut client = Connection::open(&broker);
     let topic_id = client.create_topic("t", 1);
     assert_eq!(client.produce("t", -1, &[b"one"]), 0);
@@ -47,6 +47,10 @@ fn every_listed_api_version_gets_a_valid_response() {
     add_transaction_requests(&mut requests, producer.id);
     add_security_requests(&mut requests);
     add_credential_requests(&mut requests);
+    add_request(&mut requests, 0, |_| {
+        GetTelemetrySubscriptionsRequest::default()
+    });
+    add_request(&mut requests, 0, |_| PushTelemetryRequest::default());
 
     let listed = client.call(0, &ApiVersionsRequest::default()).api_keys;
     for row in &listed {

@@ -13,6 +13,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
 use protocol_tests::load::batch::write_checksum;
+use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::wire::{
     Connection, api_versions, create_topics, fetch, list_offsets, metadata, produce,
     with_length_prefix,
@@ -57,7 +58,7 @@ fn recorded_client_requests_get_valid_responses() {
 
 #[test]
 fn mutated_requests_get_a_response_or_close_the_connection() {
-    let broker = Broker::start_with(&[("auto.create.topics.enable", "false")]);
+    let (broker, _) = MetricsEndpoint::start(&[("auto.create.topics.enable", "false")]);
     Connection::open(&broker).create_topic(TOPIC, 1);
     let each = std::env::var("PROTOCOL_TESTS_MUTATIONS");
     let each = each.map_or(600, |count| count.parse().expect("a number of requests"));
