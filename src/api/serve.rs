@@ -263,7 +263,9 @@ impl Execution {
         let encode = |response: T| response.encode_frame(correlation_id, version);
         let encoded = self.measure(|| response.map_or(Ok(Chunks::new()), encode));
         if let (Ok(chunks), true) = (&encoded, self.throttle.is_some() || self.meter.is_some()) {
-            self.summary.bytes_out = chunks.iter().map(Chunk::len).sum();
+            for chunk in chunks {
+                self.summary.bytes_out += chunk.len();
+            }
         }
         if let Some(throttle) = &self.throttle {
             throttle.request_ended(&self.summary);

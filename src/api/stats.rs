@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Instant;
 
 use parking_lot::Mutex;
 
@@ -64,8 +63,9 @@ pub(super) struct RequestMeter {
     stats: Arc<RequestStats>,
     client: Option<Arc<ClientTraffic>>,
     api_name: &'static str,
-    began: Instant,
-    first_wait: Option<Instant>,
+    /// Times of the stopwatch.
+    began: u64,
+    first_wait: Option<u64>,
     /// Most requests have no error, and need no map.
     errors: Option<Box<ErrorCounts>>,
 }
@@ -94,7 +94,7 @@ impl RequestStats {
                 ListenerKind::Controller => None,
             },
             api_name,
-            began: clock::now(),
+            began: clock::stopwatch_nanos(),
             first_wait: None,
             errors: None,
         }
@@ -131,7 +131,7 @@ impl RequestKind {
 impl RequestMeter {
     /// Records that the request has to wait, for example for records or for replicas.
     pub(super) fn waits(&mut self) {
-        self.first_wait.get_or_insert_with(clock::now);
+        self.first_wait.get_or_insert_with(clock::stopwatch_nanos);
     }
 
     /// Counts an error code of the response.
@@ -151,7 +151,7 @@ impl RequestMeter {
     }
 
     pub(super) fn end(&self, summary: &RequestSummary) {
-        let now = clock::now();
+        let now = clock::stopwatch_nanos();
         let (bytes_in, bytes_out) = (summary.bytes_in as u64, summary.bytes_out as u64);
         let throttle_ms = u64::from(summary.throttle_ms);
         if let Some(client) = &self.client {

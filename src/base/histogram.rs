@@ -16,15 +16,14 @@ pub(crate) struct Histogram {
 }
 
 impl Histogram {
-    pub(crate) fn record(&mut self, duration: Duration) {
-        let nanos = duration.as_nanos();
+    pub(crate) fn record(&mut self, nanos: u64) {
         // Most durations are short, so a search from the start is the quickest.
-        let mut bucket = 0;
-        while bucket < BOUNDS_MICROS.len() && nanos > u128::from(BOUNDS_MICROS[bucket] * 1000) {
+        let (micros, mut bucket) = (nanos.div_ceil(1000), 0);
+        while bucket < BOUNDS_MICROS.len() && micros > BOUNDS_MICROS[bucket] {
             bucket += 1;
         }
         self.counts[bucket] += 1;
-        self.sum_nanos += nanos;
+        self.sum_nanos += u128::from(nanos);
     }
 
     /// Records `count` durations of zero.
@@ -65,9 +64,9 @@ mod tests {
     #[test]
     fn a_duration_counts_for_every_bound_that_it_does_not_exceed() {
         let (mut histogram, mut other) = (Histogram::default(), Histogram::default());
-        histogram.record(Duration::from_micros(100));
-        histogram.record(Duration::from_nanos(100_001));
-        other.record(Duration::from_secs(31));
+        histogram.record(100_000);
+        histogram.record(100_001);
+        other.record(31_000_000_000);
         other.record_zeros(4);
         histogram.merge(&other);
         let counts: Vec<_> = histogram.cumulative_counts().map(|it| it.1).collect();

@@ -476,11 +476,11 @@ impl<S: Service> Connection<S> {
             clock::sleep(FINAL_WRITE_TIMEOUT).await;
         };
         let progress = || guard.record_activity();
-        let began = clock::now();
+        let began = clock::stopwatch_nanos();
         tokio::select! {
             biased;
             written = self.transport.write_all(guard.stream(), &mut chunks, &progress) => {
-                self.context.stats.delayed_writes.lock().record(clock::now() - began);
+                self.context.stats.delayed_writes.lock().record(clock::stopwatch_nanos() - began);
                 Ok(written?)
             }
             () = stop_timeout => Err(EndReason::ServerStopped),

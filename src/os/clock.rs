@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use nix::time::{ClockId, clock_gettime};
+
 #[cfg(test)]
 use super::sim;
 
@@ -24,6 +26,15 @@ pub(crate) fn wall_ms() -> i64 {
 /// The monotonic clock. While a test pauses the tokio runtime, this clock stands still as well.
 pub(crate) fn now() -> Instant {
     tokio::time::Instant::now().into_std()
+}
+
+/// The monotonic clock in nanoseconds, to measure short times. Subtracting two values of [`now`]
+/// takes more instructions than reading this clock.
+pub(crate) fn stopwatch_nanos() -> u64 {
+    match clock_gettime(ClockId::CLOCK_MONOTONIC) {
+        Ok(time) => time.tv_sec().cast_unsigned() * 1_000_000_000 + time.tv_nsec().cast_unsigned(),
+        Err(_) => 0,
+    }
 }
 
 /// Sleeps until `deadline` by the clock of the tokio runtime.
