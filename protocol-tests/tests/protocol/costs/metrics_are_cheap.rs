@@ -136,11 +136,15 @@ fn series_and_memory_return_after_topics_groups_and_clients_have_gone() {
     skip_unless_barnabas!();
     const ROUND: usize = 500;
     let total = std::env::var("PROTOCOL_TESTS_TOPICS").map_or(2000, |it| it.parse().unwrap());
-    let (broker, endpoint) = MetricsEndpoint::start(&[
+    let mut broker = Broker::prepare(&[
         ("log.segment.delete.delay.ms", "0"),
         ("metrics.max.topics", "100"),
         ("metrics.max.partitions", "100"),
     ]);
+    // The allocator would keep free memory for a while, which makes the resident size vary.
+    broker.set_env("MIMALLOC_PURGE_DELAY", "0");
+    let endpoint = MetricsEndpoint::enable(&mut broker);
+    broker.restart();
     let series = || {
         let connections =
             r#"kafka_server_socket_server_metrics_connection_count{listener="PLAINTEXT"}"#;
@@ -151,12 +155,14 @@ fn series_and_memory_return_after_topics_groups_and_clients_have_gone() {
     come_and_go(&broker, endpoint, 0..ROUND);
     come_and_go(&broker, endpoint, ROUND..2 * ROUND);
     let (series_before, before) = (series(), broker.resident_bytes());
+    let mut sizes = Vec::new();
     for first in (2 * ROUND..2 * ROUND + total).step_by(ROUND) {
         come_and_go(&broker, endpoint, first..first + ROUND);
-        println!("{first}: {} bytes resident", broker.resident_bytes());
+        sizes.push(broker.resident_bytes());
     }
     assert_eq!(series(), series_before);
-    let after = broker.resident_bytes();
+    // The files of the last round may still wait for their deletion.
+    let after = *sizes.iter().rev().take(3).min().unwrap();
     println!("{before} bytes resident before {total} topics, groups and clients, {after} after");
-    assert!(after < before + (12 << 20));
+    assert!(after < before + (8 << 20), "{sizes:?}");
 }
