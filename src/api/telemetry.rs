@@ -27,12 +27,19 @@ pub(super) async fn get_subscriptions(
     ctx: RequestContext,
     request: Arc<GetTelemetrySubscriptionsRequest>,
 ) -> Result<Reply<GetTelemetrySubscriptionsResponse>, Refusal> {
-    let instance_id = match request.client_instance_id.into() {
-        Uuid::ZERO => random::random_uuid(),
-        known => known,
-    };
     let client_metrics = &ctx.broker.client_metrics;
-    let subscription = client_metrics.subscribe(&origin(&ctx, instance_id))?;
+    let subscribe = |id| {
+        client_metrics
+            .subscribe(&origin(&ctx, id))
+            .map(|it| (id, it))
+    };
+    let (instance_id, subscription) = match request.client_instance_id.into() {
+        Uuid::ZERO => match client_metrics.subscription_without_id(&origin(&ctx, Uuid::ZERO)) {
+            Some(subscription) => (Uuid::ZERO, subscription),
+            None => subscribe(random::random_uuid())?,
+        },
+        known => subscribe(known)?,
+    };
     let metrics = subscription.metrics.iter().map(|it| to_str_bytes(it));
     let response = GetTelemetrySubscriptionsResponse::default()
         .with_client_instance_id(instance_id.into())

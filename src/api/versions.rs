@@ -15,6 +15,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::context::NodeContext;
 use super::definition::Api;
+use super::state::client_metrics::cut_property;
 use super::text::to_str_bytes;
 use crate::controller;
 use crate::metadata::image::features::KRAFT_VERSION;
@@ -42,8 +43,8 @@ pub(super) fn api_versions(
     if serves_metrics && ctx.version >= FIRST_VERSION_WITH_SOFTWARE_NAME {
         ctx.session.software.get_or_init(|| {
             Arc::new(ClientSoftware {
-                name: request.client_software_name.as_str().into(),
-                version: request.client_software_version.as_str().into(),
+                name: cut_property(&request.client_software_name).into(),
+                version: cut_property(&request.client_software_version).into(),
             })
         });
     }

@@ -82,15 +82,18 @@ impl Exposition {
         self.write(metric, Some("count"), &labels, None, count);
     }
 
-    /// Adds a sample that a client has pushed. [`LabelValue::append_as`] writes its labels.
-    pub(super) fn add_pushed(&mut self, name: &str, kind: Kind, labels: &str, value: f64) {
+    /// Adds a sample that a client has pushed, and returns the bytes that this adds to the text.
+    /// [`LabelValue::append_as`] writes its labels.
+    pub(super) fn add_pushed(&mut self, name: &str, kind: Kind, labels: &str, value: f64) -> usize {
         let out = self.pushed.entry(name.to_owned()).or_default();
-        if out.is_empty() {
+        let before = out.len();
+        if before == 0 {
             write_help_line(out, name, None, None, "Pushed by clients.");
             write_type_line(out, name, None, None, kind.name());
         }
         // `Display` would write a huge value with hundreds of digits.
         let _ = writeln!(out, "{name}{{{labels}}} {value:?}");
+        out.len() - before
     }
 
     /// Reports how many things of a kind a cap has left out.

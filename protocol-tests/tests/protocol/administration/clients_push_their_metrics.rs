@@ -287,6 +287,68 @@ fn a_scrape_has_the_busiest_clients_up_to_the_cap() {
 }
 
 #[test]
+fn a_busy_client_id_with_many_instances_leaves_places_to_others() {
+    skip_unless_barnabas!();
+    let (broker, endpoint) = MetricsEndpoint::start(&[("metrics.max.clients", "4")]);
+    subscribe(&broker, "all", &[("metrics", "*")]);
+    let mut client = Connection::open(&broker);
+    for name in ["fleet", "fleet", "fleet", "fleet", "fleet", "late"] {
+        assert_eq!(push(&mut client, name, gauge("m", &[], 1.0)), 0);
+    }
+    let scrape = Scrape::of(endpoint);
+    let count = |name: &str| {
+        scrape
+            .lines_of(PREFIX)
+            .filter(|it| it.contains(name))
+            .count()
+    };
+    assert_eq!(["fleet", "late"].map(count), [3, 1]);
+    assert_eq!(scrape.value(OMITTED, &["client_instances"]), Some(2.0));
+}
+
+#[test]
+fn a_scrape_leaves_out_whole_clients_beyond_8_mib() {
+    skip_unless_barnabas!();
+    let (broker, endpoint) = MetricsEndpoint::start(&[]);
+    subscribe(&broker, "all", &[("metrics", "*")]);
+    // A name appears three times in a scrape, and a quote takes two bytes.
+    let (name, quotes) = ("n".repeat(190), "\"".repeat(255));
+    let mut clients = [(); 2].map(|()| Connection::open(&broker));
+    for instance in 0..9 {
+        let series = |it| gauge(&format!("{name}.{instance}.{it}"), &[("a", &quotes)], 1.0);
+        let payload = (0..1000).flat_map(series).collect();
+        assert_eq!(push(&mut clients[instance % 2], "large", payload), 0);
+    }
+    assert_eq!(push(&mut clients[0], "large", gauge("last", &[], 1.0)), 0);
+    let scrape = Scrape::of(endpoint);
+    let pushed = scrape.0.lines().filter(|it| it.contains(PREFIX));
+    let bytes: usize = pushed.map(|it| it.len() + 1).sum();
+    assert!((6 << 20..=8 << 20).contains(&bytes), "{bytes}");
+    assert_eq!(scrape.lines_of(PREFIX).count(), 6001);
+    assert_eq!(scrape.value(OMITTED, &["client_instances"]), Some(3.0));
+}
+
+#[test]
+fn librdkafka_prints_no_instance_id_until_it_has_to_push() {
+    skip_unless_barnabas!();
+    let (broker, endpoint) = MetricsEndpoint::start(&[]);
+    Connection::open(&broker).create_topic("t", 1);
+    subscribe(&broker, "all", &[("interval.ms", "200")]);
+    let client = start_python_script("steady_producer.py", &broker, &["t", "1"]);
+    broker.wait_until("the client has asked three times", || {
+        let asked = Scrape::of(endpoint).value(ERRORS, &["GetTelemetrySubscriptions", "NONE"]);
+        asked >= Some(3.0)
+    });
+    let has_printed = || client.output().contains("instance id changed");
+    assert!(!has_printed(), "{}", client.output());
+    assert!(Scrape::of(endpoint).has_no_clients());
+    subscribe(&broker, "all", &[("metrics", "*")]);
+    broker.wait_until("the client has pushed", || {
+        has_printed() && Scrape::of(endpoint).lines_of(PREFIX).count() > 0
+    });
+}
+
+#[test]
 fn nothing_is_remembered_of_10_000_clients() {
     skip_unless_barnabas!();
     let (broker, endpoint) = MetricsEndpoint::start(&[]);

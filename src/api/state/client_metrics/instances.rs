@@ -9,6 +9,7 @@
 //! | the end of the connection of its last request | It ends. |
 //! | no request for three intervals and at least a minute | It ends. |
 //! | too many instances of its connection or of the node | It ends if it is the one with the oldest request. |
+//! | a push that exceeds the memory for all series | Its series end if [`SeriesMemory`] chooses it. |
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +17,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::memory::{Owner, SeriesMemory};
 use super::series::{
     CLIENT_LABELS, DropReason, Dropped, LABEL_VALUE_BYTES_MAX, PushedSeries, SERIES_BYTES_MAX,
     SERIES_MAX, Series, label_value,
@@ -30,8 +32,6 @@ use crate::protocol::records::compress::Codec;
 pub(super) const INSTANCES_MAX: usize = 16_384;
 /// A client has one instance. The limit keeps one connection from displacing those of others.
 pub(super) const INSTANCES_OF_CONNECTION_MAX: usize = 8;
-/// The memory for the series of all clients.
-pub(super) const ALL_SERIES_BYTES_MAX: usize = 32 << 20;
 const EXPIRY_MIN: Duration = Duration::from_secs(60);
 const EXPIRY_INTERVALS: u32 = 3;
 /// Java's client counts whole milliseconds, so its interval can be this much shorter.
@@ -97,13 +97,13 @@ pub(super) struct Instances {
     by_last_request: BTreeSet<(Instant, InstanceKey)>,
     /// The open connections that have sent a request, each with its instances from old to new.
     by_connection: BTreeMap<ConnectionId, Vec<InstanceKey>>,
-    series_bytes: usize,
+    memory: SeriesMemory,
 }
 
 struct Instance {
     client: Client,
+    owner: Owner,
     connection: ConnectionId,
-    began: Instant,
     last_request: Instant,
     expiry: Instant,
     subscription: Arc<ClientSubscription>,
@@ -171,43 +171,47 @@ impl Instances {
         );
         let subscription = instance.subscription.clone();
         if push.is_terminating {
-            self.series_bytes -= instance.replace_series(Vec::new());
+            self.end_series(&sender.key());
         }
         checked.map(|()| subscription)
     }
 
     /// Stores the series of a push that was admitted with `subscription`. Returns what is left
-    /// out; with a reason only for the first push of the instance that loses series.
+    /// out or evicted; with a reason only for the first push of the instance that loses series.
     pub(super) fn store(
         &mut self,
         sender: &Sender,
         subscription: &ClientSubscription,
         pushed: PushedSeries,
     ) -> Dropped {
-        let instance = self.by_key.get_mut(&sender.key());
+        let key = sender.key();
+        let instance = self.by_key.get_mut(&key);
         let instance = instance.filter(|it| {
             !it.pace.is_terminating && it.subscription.metrics == subscription.metrics
         });
         let Some(instance) = instance else {
             return Dropped::default();
         };
-        let of_others = self.series_bytes - instance.series_bytes;
-        let bytes_max = SERIES_BYTES_MAX.min(ALL_SERIES_BYTES_MAX - of_others);
+        let previous: &[Series] = match instance.client.omits_unchanged_counters() {
+            true => &instance.series,
+            false => &[],
+        };
         let count_max = series_max(&instance.client, &sender.user);
-        let (series, mut dropped) = merge(
-            &instance.series,
-            pushed,
-            Room {
-                count_max,
-                bytes_max,
-            },
-        );
-        instance.replace_series(series);
-        self.series_bytes = of_others + instance.series_bytes;
-        if instance.has_dropped_series {
+        let (series, mut dropped) = merge(previous, pushed, count_max);
+        instance.replace_series(series, &mut self.memory);
+        while let Some((user, id)) = self.memory.next_to_evict() {
+            let evicted = InstanceKey { id, user };
+            dropped.count += self.end_series(&evicted) as u64;
+            if evicted == key {
+                dropped.first_reason = Some(DropReason::NodeLimit);
+            }
+        }
+        if dropped.first_reason.is_some()
+            && let Some(instance) = self.by_key.get_mut(&key)
+            && std::mem::replace(&mut instance.has_dropped_series, true)
+        {
             dropped.first_reason = None;
         }
-        instance.has_dropped_series |= dropped.count > 0;
         dropped
     }
 
@@ -223,13 +227,13 @@ impl Instances {
         let mut all = Vec::new();
         for (key, instance) in &mut self.by_key {
             if !instance.series.is_empty() {
-                self.series_bytes -= instance.follow(&self.subscriptions);
+                instance.follow(&self.subscriptions, &mut self.memory);
             }
             if !instance.series.is_empty() {
                 all.push(InstanceSeries {
                     user: key.user.clone(),
                     client: instance.client.clone(),
-                    began: instance.began,
+                    began: instance.owner.began,
                     series: instance.series.clone(),
                 });
             }
@@ -244,7 +248,9 @@ impl Instances {
         let instance = self.remove(&key);
         let mut instance =
             instance.unwrap_or_else(|| Box::new(Instance::new(sender, &self.subscriptions, now)));
-        instance.follow(&self.subscriptions);
+        self.memory
+            .resize(&instance.owner, 0, instance.series_bytes);
+        instance.follow(&self.subscriptions, &mut self.memory);
         instance.connection = sender.connection;
         instance.last_request = now;
         instance.expiry = now + EXPIRY_MIN.max(instance.subscription.interval() * EXPIRY_INTERVALS);
@@ -256,7 +262,6 @@ impl Instances {
         self.by_last_request.insert((now, key.clone()));
         let of_connection = self.by_connection.entry(sender.connection).or_default();
         of_connection.push(key.clone());
-        self.series_bytes += instance.series_bytes;
         self.by_key.entry(key).or_insert(instance)
     }
 
@@ -267,6 +272,15 @@ impl Instances {
             _ if self.count() >= INSTANCES_MAX => self.by_last_request.first().map(|(_, key)| key),
             _ => None,
         }
+    }
+
+    /// Returns the number of series that the instance had.
+    fn end_series(&mut self, key: &InstanceKey) -> usize {
+        self.by_key.get_mut(key).map_or(0, |instance| {
+            let count = instance.series.len();
+            instance.replace_series(Vec::new(), &mut self.memory);
+            count
+        })
     }
 
     fn remove_expired(&mut self, now: Instant) {
@@ -283,7 +297,8 @@ impl Instances {
         if let Some(keys) = self.by_connection.get_mut(&instance.connection) {
             keys.retain(|other| other != key);
         }
-        self.series_bytes -= instance.series_bytes;
+        self.memory
+            .resize(&instance.owner, instance.series_bytes, 0);
         Some(instance)
     }
 
@@ -295,9 +310,8 @@ impl Instances {
             self.by_expiry.len(),
             self.by_last_request.len(),
             self.by_connection.len(),
-            self.series_bytes,
         ];
-        sizes == [0; 5]
+        sizes == [0; 4] && self.memory.is_empty()
     }
 }
 
@@ -305,8 +319,13 @@ impl Instance {
     fn new(sender: &Sender, subscriptions: &Subscriptions, now: Instant) -> Self {
         Self {
             client: sender.client.clone(),
+            owner: Owner {
+                user: sender.user.clone(),
+                client_id: sender.client.id.clone(),
+                began: now,
+                instance_id: sender.client.instance_id,
+            },
             connection: sender.connection,
-            began: now,
             last_request: now,
             expiry: now,
             subscription: Arc::new(subscriptions.of_client(&sender.client)),
@@ -318,18 +337,17 @@ impl Instance {
         }
     }
 
-    /// Applies changes of the subscriptions. Returns the bytes of the series that have ended.
-    fn follow(&mut self, subscriptions: &Subscriptions) -> usize {
+    /// Applies changes of the subscriptions.
+    fn follow(&mut self, subscriptions: &Subscriptions, memory: &mut SeriesMemory) {
         if self.subscriptions_version == subscriptions.version() {
-            return 0;
+            return;
         }
         let subscription = Arc::new(subscriptions.of_client(&self.client));
         let previous = std::mem::replace(&mut self.subscription, subscription);
         self.subscriptions_version = subscriptions.version();
         self.pace = Pace::default();
-        match previous.metrics == self.subscription.metrics {
-            true => 0,
-            false => self.replace_series(Vec::new()),
+        if previous.metrics != self.subscription.metrics {
+            self.replace_series(Vec::new(), memory);
         }
     }
 
@@ -353,11 +371,10 @@ impl Instance {
         }
     }
 
-    /// Returns the bytes of the previous series.
-    fn replace_series(&mut self, series: Vec<Series>) -> usize {
+    fn replace_series(&mut self, series: Vec<Series>, memory: &mut SeriesMemory) {
         let bytes = series.iter().map(Series::bytes).sum();
-        self.series = series.into();
-        std::mem::replace(&mut self.series_bytes, bytes)
+        memory.resize(&self.owner, self.series_bytes, bytes);
+        (self.series, self.series_bytes) = (series.into(), bytes);
     }
 }
 
@@ -389,34 +406,25 @@ fn series_max(client: &Client, user: &str) -> usize {
     SERIES_MAX.min(SERIES_BYTES_MAX / bytes.sum::<usize>())
 }
 
-/// The limits for the series of one instance.
-struct Room {
-    count_max: usize,
-    bytes_max: usize,
-}
-
-/// The series of a push that fit into `room`, and then the previous counters whose names the
-/// push lacks, because franz-go omits a counter that has not changed.
-fn merge(previous: &[Series], pushed: PushedSeries, room: Room) -> (Vec<Series>, Dropped) {
+/// At most `count_max` series: those of a push with the fewest labels, and then the previous
+/// counters whose names the push lacks.
+fn merge(previous: &[Series], pushed: PushedSeries, count_max: usize) -> (Vec<Series>, Dropped) {
     let PushedSeries {
         mut series,
         mut dropped,
     } = pushed;
-    for _ in series.drain(room.count_max.min(series.len())..) {
-        dropped.add(DropReason::ClientLimit);
+    if series.len() > count_max {
+        series.sort_by_cached_key(|it| it.labels().count());
+        for _ in series.drain(count_max..) {
+            dropped.add(DropReason::ClientLimit);
+        }
+        series.sort_by(|one, other| one.name.cmp(&other.name));
     }
-    let mut bytes_left = room.bytes_max;
+    let mut bytes_left = SERIES_BYTES_MAX.saturating_sub(series.iter().map(Series::bytes).sum());
     let mut fits = |series: &Series| {
         let rest = bytes_left.checked_sub(series.bytes());
         rest.inspect(|rest| bytes_left = *rest).is_some()
     };
-    series.retain(|series| {
-        let is_kept = fits(series);
-        if !is_kept {
-            dropped.add(DropReason::NodeLimit);
-        }
-        is_kept
-    });
     let is_omitted = |old: &Series| {
         series
             .binary_search_by(|it| it.name.cmp(&old.name))
@@ -426,7 +434,7 @@ fn merge(previous: &[Series], pushed: PushedSeries, room: Room) -> (Vec<Series>,
         .iter()
         .filter(|it| it.kind() == MetricKind::Counter);
     let kept = counters.filter(|old| is_omitted(old) && fits(old));
-    let kept: Vec<_> = kept.take(room.count_max - series.len()).cloned().collect();
+    let kept: Vec<_> = kept.take(count_max - series.len()).cloned().collect();
     series.extend(kept);
     (series, dropped)
 }

@@ -4,11 +4,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::instances::{ALL_SERIES_BYTES_MAX, INSTANCES_MAX, INSTANCES_OF_CONNECTION_MAX};
+use super::instances::{INSTANCES_MAX, INSTANCES_OF_CONNECTION_MAX};
 use super::instances::{Instances, Push, Sender};
+use super::memory::ALL_SERIES_BYTES_MAX;
 use super::series::{DropReason, Dropped, PushedSeries, Series};
 use super::series_test::{decode, lines};
-use super::subscriptions::Client;
+use super::subscriptions::{Client, cut_property};
 use crate::base::Uuid;
 use crate::os::clock;
 use crate::protocol::error::ErrorCode::{self, ThrottlingQuotaExceeded, UnknownSubscriptionId};
@@ -45,6 +46,15 @@ fn client(number: u16) -> Sender {
         user: "ann".into(),
         connection: (address, SocketAddr::from(([10, 0, 0, 2], 9092))),
     }
+}
+
+fn client_with_software(name: &str) -> Sender {
+    let mut sender = client(1);
+    sender.client.software = Some(Arc::new(ClientSoftware {
+        name: name.into(),
+        version: "1.2".into(),
+    }));
+    sender
 }
 
 impl Story {
@@ -141,6 +151,21 @@ fn a_client_is_selected_if_all_patterns_match_whole_properties() {
     (ann.software, ann.address) = (None, "[fe80::a]:1".parse().unwrap());
     assert!(selects("client_software_name=unknown", &ann));
     assert!(selects("client_source_address=fe80:0:0:0:0:0:0:a", &ann));
+}
+
+#[test]
+fn a_long_property_is_cut_and_matches_no_pattern() {
+    for property in ["client_id", "client_software_name"] {
+        let mut story = story();
+        story.has_subscriptions(&[&format!("metrics:a match:{property}=.*")]);
+        for (text, expected) in [("ä".repeat(512), 1), ("ä".repeat(16_000), 0)] {
+            let mut ann = client_with_software(cut_property(&text)).client;
+            ann.id = cut_property(&text).into();
+            assert!(ann.id.len() <= 1026);
+            let subscription = story.instances.subscriptions.of_client(&ann);
+            assert_eq!(subscription.metrics.len(), expected, "{property}");
+        }
+    }
 }
 
 #[test]
@@ -255,17 +280,28 @@ fn a_user_cannot_touch_the_instance_of_another() {
 fn a_client_with_long_labels_has_fewer_series() {
     let (mut story, mut ann) = (story(), client(1));
     (ann.client.id, ann.user) = ("i".repeat(30_000).into(), "u".repeat(300).into());
-    let metrics: Vec<_> = (0..1000)
-        .map(|it| gauge(&format!("m{it}"), &[], 1.0))
+    let mut metrics: Vec<_> = (1..1000)
+        .map(|it| gauge(&format!("m{it}"), &[("topic", "t")], 1.0))
         .collect();
+    metrics.push(gauge("z", &[], 1.0));
     let dropped = story.pushes(&ann, &metrics).unwrap();
     // The five labels have 620 bytes.
     assert_eq!((story.scrape().len(), dropped.count), (845, 155));
+    assert_eq!(story.scrape().last().unwrap(), "z 1");
 }
 
 #[test]
-fn only_a_counter_whose_name_a_push_omits_keeps_its_value() {
-    let (mut story, ann) = (story(), client(1));
+fn a_counter_ends_when_a_push_lacks_it() {
+    let (mut story, ann) = (story(), client_with_software("apache-kafka-java"));
+    story.pushes(&ann, &[counter("c", &[], 5.0)]).unwrap();
+    story.sleeps_ms(1000);
+    story.pushes_value(&ann, 1.0);
+    assert_eq!(story.scrape(), ["m 1"]);
+}
+
+#[test]
+fn only_a_counter_whose_name_franz_go_omits_keeps_its_value() {
+    let (mut story, ann) = (story(), client_with_software("kgo"));
     let of_topic = |topic| counter("read", &[("topic", topic)], 1.0);
     let first = [
         counter("c", &[], 5.0),
@@ -282,7 +318,7 @@ fn only_a_counter_whose_name_a_push_omits_keeps_its_value() {
 
 #[test]
 fn new_counters_in_every_push_do_not_pile_up() {
-    let (mut story, ann) = (story(), client(1));
+    let (mut story, ann) = (story(), client_with_software("kgo"));
     for round in 0..3 {
         let counters = (0..900).map(|it| counter(&format!("c{round}.{it}"), &[], 1.0));
         story.pushes(&ann, &counters.collect::<Vec<_>>()).unwrap();
@@ -328,31 +364,44 @@ fn a_full_node_forgets_the_oldest_request_and_an_empty_one_everything() {
 }
 
 #[test]
-fn a_client_keeps_its_series_while_others_fill_the_memory() {
+fn full_memory_costs_the_newest_instances_of_the_largest_client_id_of_the_largest_user() {
     let mut story = story();
     let long = "v".repeat(255);
     let metrics: Vec<_> = (0..1000)
         .map(|it| gauge(&format!("m{it}"), &[], 1.0))
         .collect();
     let large = decode(&payload(&[("label", &long)], &metrics)).series;
-    let mut push = |number| {
+    let places = ALL_SERIES_BYTES_MAX / large.iter().map(Series::bytes).sum::<usize>();
+    assert_eq!(places, 105);
+    let mut push = |number, user: &str, id: &str| {
         story.sleeps_ms(20);
-        let sender = client(number);
-        story
-            .sends(&sender, story.valid_push(&sender), &large)
-            .unwrap()
+        let mut sender = client(number);
+        (sender.user, sender.client.id) = (user.into(), id.into());
+        let dropped = story.sends(&sender, story.valid_push(&sender), &large);
+        dropped.map(|it| (it.count, it.first_reason)).unwrap()
     };
-    let refused = (0..200).map(&mut push).last().unwrap();
-    assert_eq!(refused.first_reason, Some(DropReason::NodeLimit));
-    assert_eq!(push(0), Dropped::default());
+    for number in 0..105 {
+        let id = ["a", "b", "c"][usize::from(number / 35)];
+        assert_eq!(push(number, "eve", id), (0, None));
+    }
+    assert_eq!(push(105, "eve", "a"), (1000, Some(DropReason::NodeLimit)));
+    // The client id of Ann becomes the largest one, but Eve stays the largest user.
+    for number in 106..154 {
+        assert_eq!(push(number, "ann", "shop"), (1000, None));
+    }
+    for number in 154..157 {
+        assert_eq!(push(number, "eve", "small"), (1000, None));
+    }
+    assert_eq!(push(0, "eve", "a"), (0, None));
     // A client's loss is logged once.
-    let again = push(140);
-    assert_eq!((again.count, again.first_reason), (1000, None));
+    assert_eq!(push(105, "eve", "a"), (1000, None));
+
     let all = story.instances.series(story.now);
-    let bytes: usize = all
-        .iter()
-        .flat_map(|it| &*it.series)
-        .map(Series::bytes)
-        .sum();
-    assert!((ALL_SERIES_BYTES_MAX - 1000..=ALL_SERIES_BYTES_MAX).contains(&bytes));
+    let kept: Vec<_> = all.iter().map(|it| it.client.address.port()).collect();
+    let expected = [0..18, 35..53, 70..88, 106..157].into_iter().flatten();
+    assert_eq!(kept, expected.collect::<Vec<u16>>());
+    for number in 0..157 {
+        story.instances.connection_ended(client(number).connection);
+    }
+    assert!(story.instances.is_empty());
 }

@@ -2,11 +2,13 @@
 //!
 //! - `subscriptions`: which client is asked for which metrics.
 //! - `instances`: the clients, the checks of their requests, and their latest series.
+//! - `memory`: whose series end when those of all clients are too large.
 //! - `series`: decodes a push.
 //!
 //! No timer runs here. Requests and scrapes remove what has expired, and apply changed subscriptions.
 
 mod instances;
+mod memory;
 pub(crate) mod series;
 mod subscriptions;
 
@@ -26,6 +28,7 @@ use tracing::warn;
 pub(crate) use self::instances::InstanceSeries;
 use self::instances::{Instances, Push, Sender};
 use self::series::{Payload, PayloadError, PushedSeries};
+pub(in crate::api) use self::subscriptions::cut_property;
 use self::subscriptions::{Client, ClientSubscription};
 use crate::base::Uuid;
 use crate::os::clock;
@@ -115,6 +118,17 @@ impl ClientMetrics {
     ) -> Result<Arc<ClientSubscription>, ErrorCode> {
         let sender = origin.sender();
         self.handle(origin, |it| it.subscribe(&sender, clock::now()))
+    }
+
+    /// Returns the subscription of a new client if that client gets no instance id yet. librdkafka
+    /// prints a line to standard error when it gets one, and needs none until it has to push.
+    pub(in crate::api) fn subscription_without_id(
+        &self,
+        origin: &Origin<'_>,
+    ) -> Option<Arc<ClientSubscription>> {
+        let client = Some(origin.sender().client).filter(Client::is_librdkafka)?;
+        let subscription = self.lock_instances().subscriptions.of_client(&client);
+        Some(Arc::new(subscription)).filter(|it| it.metrics.is_empty())
     }
 
     /// Replaces the series of a client.
@@ -232,7 +246,7 @@ impl Origin<'_> {
         Sender {
             client: Client {
                 instance_id: self.instance_id,
-                id: self.client_id.into(),
+                id: cut_property(self.client_id).into(),
                 software: self.session.software.get().cloned(),
                 address: self.session.peer,
             },

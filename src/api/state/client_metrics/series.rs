@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::rc::Rc;
 
 use bytes::Bytes;
 use prost::DecodeError;
@@ -71,7 +72,7 @@ impl Series {
     }
 
     /// The memory that the series takes.
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         size_of::<Self>() + self.name.len() + self.labels.len()
     }
 }
@@ -145,32 +146,18 @@ impl Payload {
         bytes_max: usize,
     ) -> Result<PushedSeries, PayloadError> {
         let paid_bytes = self.bytes.len().saturating_mul(EXPANSION_MAX);
-        let mut collector = Collector {
-            values: BTreeMap::new(),
-            points_left: SERIES_MAX,
-            bytes_left: paid_bytes.min(SERIES_BYTES_MAX),
-            dropped: Dropped::default(),
-        };
+        let mut selection = Selection::default();
         for resource in otlp::resources(self.decompress(paid_bytes.min(bytes_max))?) {
             let resource = resource?;
-            let common = add_labels(Labels::new(), resource.attributes())?;
+            let common = add_labels(Labels::new(), resource.attributes())?.map(Rc::new);
             for metric in resource.metrics() {
                 let metric = metric?;
                 if subscription.includes(&metric.name) {
-                    collector.add_metric(&metric, common.as_ref())?;
+                    selection.add_metric(&metric, common.as_ref())?;
                 }
             }
         }
-        let series = collector.values.into_iter();
-        let series = series.map(|((name, labels), value)| Series {
-            name,
-            labels,
-            value,
-        });
-        Ok(PushedSeries {
-            series: series.collect(),
-            dropped: collector.dropped,
-        })
+        Ok(selection.into_series(paid_bytes.min(SERIES_BYTES_MAX))?)
     }
 
     fn decompress(&self, bytes_max: usize) -> Result<Bytes, PayloadError> {
@@ -189,74 +176,122 @@ impl Payload {
 
 type Labels = BTreeMap<String, String>;
 
-struct Collector {
-    values: BTreeMap<(Box<str>, Box<str>), f64>,
-    /// Points that are left out count too, since each costs a copy of the labels of its resource.
-    points_left: usize,
-    bytes_left: usize,
+/// The [`SERIES_MAX`] points of a push that have the fewest labels. So the metrics of a whole client
+/// precede those of its topics and partitions.
+#[derive(Default)]
+struct Selection {
+    /// By the number of labels, and then by the position in the push.
+    points: BTreeMap<(usize, usize), Point>,
+    position: usize,
     dropped: Dropped,
 }
 
-impl Collector {
+/// A value whose name and labels are not built yet.
+struct Point {
+    metric: Bytes,
+    kind: MetricKind,
+    /// The labels of its resource.
+    common: Rc<Labels>,
+    data: otlp::DataPoint,
+    value: f64,
+}
+
+impl Selection {
     /// `common` has the labels of the resource; `None` if these exceed a limit.
     fn add_metric(
         &mut self,
         metric: &otlp::Metric,
-        common: Option<&Labels>,
+        common: Option<&Rc<Labels>>,
     ) -> Result<(), DecodeError> {
         let Some(kind) = metric.kind else {
             self.dropped.add(DropReason::Kind);
             return Ok(());
         };
-        for point in metric.points() {
-            let point = point?;
+        for data in metric.points() {
+            let data = data?;
             // Java's client sends NaN for the average of no samples, which would spoil every sum.
-            let Some(value) = point.value.filter(|value| value.is_finite()) else {
+            let Some(value) = data.value.filter(|value| value.is_finite()) else {
                 continue;
             };
-            if self.points_left == 0 {
-                self.dropped.add(DropReason::ClientLimit);
+            let Some(common) = common.cloned() else {
+                self.dropped.add(DropReason::Labels);
                 continue;
-            }
-            self.points_left -= 1;
-            let labels = common.map(|common| add_labels(common.clone(), point.attributes()));
-            let labels = labels.transpose()?.flatten();
-            if let Err(reason) = self.add(series_name(&metric.name, kind), labels, value) {
-                self.dropped.add(reason);
+            };
+            let labels = data
+                .attributes()
+                .take(LABELS_MAX + 1)
+                .try_fold(common.len(), |count, it| it.map(|_| count + 1))?;
+            let point = Point {
+                metric: metric.name.clone(),
+                kind,
+                common,
+                data,
+                value,
+            };
+            self.position += 1;
+            self.points.insert((labels, self.position), point);
+            if self.points.len() > SERIES_MAX {
+                self.points.pop_last();
+                self.dropped.add(DropReason::ClientLimit);
             }
         }
         Ok(())
     }
 
-    fn add(
-        &mut self,
-        name: Option<String>,
-        labels: Option<Labels>,
-        value: f64,
-    ) -> Result<(), DropReason> {
-        let name = name.ok_or(DropReason::Name)?.into();
+    /// Builds series until `bytes_left` is used up. A point that is left out is charged too, since
+    /// it costs a copy of the labels of its resource, which the client has sent only once.
+    fn into_series(self, mut bytes_left: usize) -> Result<PushedSeries, DecodeError> {
+        let (mut values, mut dropped) = (BTreeMap::new(), self.dropped);
+        for point in self.points.into_values() {
+            if bytes_left == 0 {
+                dropped.add(DropReason::ClientLimit);
+                continue;
+            }
+            let built = point.to_series()?;
+            let copied = point.common.iter().map(|it| it.0.len() + it.1.len());
+            let cost = built.as_ref().map_or(0, Series::bytes);
+            let cost = cost.max(size_of::<Series>() + copied.sum::<usize>());
+            let is_paid = cost <= bytes_left;
+            bytes_left = bytes_left.saturating_sub(cost);
+            match built.map(|it| values.entry((it.name, it.labels))) {
+                Ok(Entry::Vacant(entry)) if is_paid => _ = entry.insert(point.value),
+                Ok(Entry::Vacant(_)) => dropped.add(DropReason::ClientLimit),
+                Ok(Entry::Occupied(_)) => dropped.add(DropReason::Duplicate),
+                Err(reason) => dropped.add(reason),
+            }
+        }
+        let series = values.into_iter().map(|((name, labels), value)| Series {
+            name,
+            labels,
+            value,
+        });
+        Ok(PushedSeries {
+            series: series.collect(),
+            dropped,
+        })
+    }
+}
+
+impl Point {
+    fn to_series(&self) -> Result<Result<Series, DropReason>, DecodeError> {
+        let Some(name) = series_name(&self.metric, self.kind) else {
+            return Ok(Err(DropReason::Name));
+        };
+        let Some(labels) = add_labels(Labels::clone(&self.common), self.data.attributes())? else {
+            return Ok(Err(DropReason::Labels));
+        };
         let mut joined = String::new();
         // For Prometheus, an empty label is the same as none.
-        let labels = labels.ok_or(DropReason::Labels)?.into_iter();
-        for text in labels
-            .filter(|it| !it.1.is_empty())
-            .flat_map(<[_; 2]>::from)
-        {
+        let labels = labels.into_iter().filter(|it| !it.1.is_empty());
+        for text in labels.flat_map(<[_; 2]>::from) {
             joined += &text;
             joined.push(TERMINATOR);
         }
-        let series = Series {
-            name,
+        Ok(Ok(Series {
+            name: name.into(),
             labels: joined.into(),
-            value,
-        };
-        let bytes_left = self.bytes_left.checked_sub(series.bytes());
-        let Entry::Vacant(entry) = self.values.entry((series.name, series.labels)) else {
-            return Err(DropReason::Duplicate);
-        };
-        self.bytes_left = bytes_left.ok_or(DropReason::ClientLimit)?;
-        entry.insert(value);
-        Ok(())
+            value: self.value,
+        }))
     }
 }
 
@@ -307,8 +342,10 @@ fn identifier(text: &[u8]) -> String {
     text.iter().map(convert).collect()
 }
 
-/// Cuts a text to the length of a label's value, and replaces control characters and invalid UTF-8.
+/// Cuts a text to the length of a label's value. Invalid UTF-8, and the characters for which a
+/// scrape would need long escapes, become one question mark each.
 pub(super) fn label_value(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(&text[..text.len().min(LABEL_VALUE_BYTES_MAX)]);
-    text.replace(char::is_control, "\u{fffd}")
+    let is_bad = |c: char| c.is_control() || matches!(c, '\u{2028}' | '\u{2029}' | '\u{fffd}');
+    text.replace(is_bad, "?")
 }

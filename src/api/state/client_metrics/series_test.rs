@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::series::{CLIENT_LABELS, DropReason, Payload, PayloadError, PushedSeries};
-use super::series::{NAME_PREFIX, SERIES_BYTES_MAX, SERIES_MAX, Series};
+use super::series::{NAME_PREFIX, SERIES_BYTES_MAX, SERIES_MAX, Series, label_value};
 use super::subscriptions::ClientSubscription;
 use crate::os::random::TestRng;
 use crate::protocol::otlp::testkit::{counter, field, gauge, metric, payload, point};
@@ -149,7 +149,7 @@ fn series_that_are_equal_for_prometheus_appear_once() {
             gauge("z", &[("a_b", &format!("{long}2"))], 5.0),
         ],
     ));
-    let expected = ["m_n a_b=x\u{fffd} 1".to_owned(), format!("z a_b={long} 4")];
+    let expected = ["m_n a_b=x? 2".to_owned(), format!("z a_b={long} 4")];
     assert_eq!(lines(&pushed.series), expected);
     assert_eq!(pushed.dropped.count, 3);
 }
@@ -190,6 +190,43 @@ fn the_series_of_a_client_are_limited_in_number_and_size() {
     let bytes: usize = pushed.series.iter().map(Series::bytes).sum();
     assert!((SERIES_BYTES_MAX - 1000..=SERIES_BYTES_MAX).contains(&bytes));
     assert_eq!(pushed.dropped.first_reason, Some(DropReason::ClientLimit));
+}
+
+#[test]
+fn a_bad_character_becomes_one_byte() {
+    let text = ["\u{1}\u{85}\u{2028}\u{2029}\u{fffd}ä".as_bytes(), &[0xff]].concat();
+    assert_eq!(label_value(&text), "?????ä?");
+}
+
+#[test]
+fn points_that_are_left_out_pay_for_the_labels_of_their_resource() {
+    let (keys, long) = (["a", "b", "c", "d", "e", "f", "g", "h"], "v".repeat(255));
+    let resource = keys.map(|key| (key, long.as_str()));
+    let long_key = "k".repeat(65);
+    // Duplicates, points with a refused label, and duplicates without the labels of the resource.
+    for (own, kept) in [
+        (&[("k", "v")][..], 1),
+        (&[(long_key.as_str(), "v")], 0),
+        (&keys.map(|key| (key, "")), 1),
+    ] {
+        let wasted = metric("m", 5, &point(own, 1.0).repeat(300));
+        let last = gauge("last", &keys.map(|key| (key, "v")), 1.0);
+        let pushed = decode(&payload(&resource, &[wasted, last]));
+        assert_eq!(pushed.series.len(), kept, "{own:?}");
+    }
+}
+
+#[test]
+fn the_series_with_the_fewest_labels_stay_within_the_limits() {
+    // Short values reach the limit on the number, and long ones that on the size.
+    for topic in ["t".to_owned(), "t".repeat(249)] {
+        let lag = |it: usize| gauge("lag", &[("topic", &topic), ("p", &it.to_string())], 1.0);
+        let mut metrics: Vec<_> = (0..2500).map(lag).collect();
+        metrics.extend([gauge("x", &[("topic", "t")], 2.0), gauge("y", &[], 3.0)]);
+        let pushed = decode(&payload(&[], &metrics));
+        assert!(pushed.dropped.count >= 502);
+        assert!(lines(&pushed.series).ends_with(&["x topic=t 2".into(), "y 3".into()]));
+    }
 }
 
 #[test]

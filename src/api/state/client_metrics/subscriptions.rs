@@ -19,6 +19,15 @@ use crate::security::session::ClientSoftware;
 const INTERVAL_MS_MAX: i32 = 300_000;
 /// The prefix that stands for all metrics.
 const ALL_METRICS: &str = "*";
+/// A longer property of a client matches no pattern, because patterns run under a lock of the node.
+const PROPERTY_BYTES_MAX: usize = 1024;
+/// The software of Confluent on top of librdkafka. Other bindings have "rdkafka" in their names.
+const CONFLUENT_BINDINGS: [&str; 4] = [
+    "confluent-kafka-dotnet",
+    "confluent-kafka-go",
+    "confluent-kafka-javascript",
+    "confluent-kafka-python",
+];
 
 /// The properties by which subscriptions select a client.
 #[derive(Clone, Debug)]
@@ -39,17 +48,33 @@ impl Client {
         self.software.as_ref().map_or("unknown", |it| &it.version)
     }
 
+    /// Whether the client is franz-go, whose pushes lack the counters that have not changed.
+    pub(super) fn omits_unchanged_counters(&self) -> bool {
+        self.software_name() == "kgo"
+    }
+
+    pub(super) fn is_librdkafka(&self) -> bool {
+        let name = self.software_name();
+        name.contains("rdkafka") || CONFLUENT_BINDINGS.contains(&name)
+    }
+
     fn has_property(&self, name: &str, pattern: &Regex) -> bool {
+        let matches = |text: &str| text.len() <= PROPERTY_BYTES_MAX && pattern.is_match(text);
         match name {
-            "client_instance_id" => pattern.is_match(&self.instance_id.to_string()),
-            "client_id" => pattern.is_match(&self.id),
-            "client_software_name" => pattern.is_match(self.software_name()),
-            "client_software_version" => pattern.is_match(self.software_version()),
-            "client_source_address" => pattern.is_match(&java_address(self.address.ip())),
-            "client_source_port" => pattern.is_match(&self.address.port().to_string()),
+            "client_instance_id" => matches(&self.instance_id.to_string()),
+            "client_id" => matches(&self.id),
+            "client_software_name" => matches(self.software_name()),
+            "client_software_version" => matches(self.software_version()),
+            "client_source_address" => matches(&java_address(self.address.ip())),
+            "client_source_port" => matches(&self.address.port().to_string()),
             _ => false,
         }
     }
+}
+
+/// The part of a client's property that is stored. A cut text is still too long for any pattern.
+pub(in crate::api) fn cut_property(text: &str) -> &str {
+    &text[..text.ceil_char_boundary(PROPERTY_BYTES_MAX + 1)]
 }
 
 /// What all matching subscriptions together ask of one client.
