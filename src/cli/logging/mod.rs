@@ -146,12 +146,9 @@ fn parse_format(name: &str) -> Option<Format> {
 /// Returns a filter with a level for all modules, and the entries of `given` that are not in it.
 fn complete_filter(given: &str) -> (String, Vec<&str>) {
     let is_level = |entry: &str| entry.parse::<LevelFilter>().is_ok();
-    // Any other single word would be taken as a module, and turn off all others.
-    let is_module = |entry: &str| entry.contains("::") || ["barnabas", "openraft"].contains(&entry);
     let entries = given.split(',').map(str::trim).filter(|it| !it.is_empty());
     let (mut entries, ignored): (Vec<&str>, Vec<&str>) = entries.partition(|entry| {
-        entry.parse::<Targets>().is_ok()
-            && (entry.contains('=') || is_level(entry) || is_module(entry))
+        entry.parse::<Targets>().is_ok() && (is_level(entry) || names_a_module(entry))
     });
     if !entries.iter().any(|entry| is_level(entry)) {
         let names_only_modules = !entries.is_empty() && ignored.is_empty();
@@ -162,6 +159,17 @@ fn complete_filter(given: &str) -> (String, Vec<&str>) {
     }
     let entries: Vec<_> = entries.into_iter().flat_map(with_aliases).collect();
     (entries.join(","), ignored)
+}
+
+/// Any text would be taken as a module, so that a misspelled entry would turn off all others.
+fn names_a_module(entry: &str) -> bool {
+    let path = entry.split('=').next().unwrap_or_default();
+    let is_name = |name: &str| {
+        name.chars()
+            .all(|it| it.is_ascii_alphanumeric() || it == '_')
+    };
+    let mut names = path.split("::");
+    matches!(names.next(), Some("barnabas" | "openraft")) && names.all(is_name)
 }
 
 #[cfg(test)]

@@ -52,6 +52,9 @@ fn an_unknown_log_level_is_named_and_the_default_applies() {
         ("verbose", "verbose"),
         ("barnabas=loud", "barnabas=loud"),
         ("warning, barnabas::net=debug", "warning"),
+        ("info;barnabas::net=debug", "info;barnabas::net=debug"),
+        ("barnabas:net=debug", "barnabas:net=debug"),
+        ("level=debug", "level=debug"),
     ] {
         let mut broker = Broker::prepare(&[]);
         broker.set_env("BARNABAS_LOG", filter);
