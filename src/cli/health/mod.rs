@@ -6,6 +6,7 @@
 mod http;
 mod kafka;
 
+use std::io::Write;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -20,6 +21,8 @@ use crate::os::{clock, net};
 
 /// The delay between two attempts of `--wait`.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// The time after which `--wait` first prints why it waits, and the least time between such reports.
+const REPORT_INTERVAL: Duration = Duration::from_secs(3);
 /// The time limit for connecting to an advertised address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -86,6 +89,7 @@ pub(super) async fn check(args: &HealthArgs) -> Result<Answer, String> {
     }
     let target = args.target(config.as_ref())?;
     let deadline = clock::now() + Duration::from_secs(args.wait.into());
+    let (mut reported, mut report_at) = (Vec::new(), clock::now() + REPORT_INTERVAL);
     loop {
         let mut answer = match &target {
             Target::Http(address) => http::ask(address, question, args.accept_unavoidable).await,
@@ -98,6 +102,11 @@ pub(super) async fn check(args: &HealthArgs) -> Result<Answer, String> {
         }
         if answer.is_yes || clock::now() >= deadline {
             return Ok(answer);
+        }
+        if clock::now() >= report_at && answer.lines != reported {
+            // Writing fails if the reader has closed the pipe.
+            let _ = write!(std::io::stderr(), "waiting: {answer}");
+            (reported, report_at) = (answer.lines, clock::now() + REPORT_INTERVAL);
         }
         clock::sleep(RETRY_DELAY).await;
     }

@@ -80,6 +80,15 @@ fn responses_are_plain_text_and_wrong_requests_are_explained() {
 }
 
 #[test]
+fn a_long_wait_says_why_once() {
+    skip_unless_barnabas!();
+    let (_broker, http) = start(Broker::prepare(&[]));
+    let output = http.health(&["can-stop", "--wait=8"]);
+    assert_fails_with(&output, "waiting: cannot stop\nunavoidable: ");
+    assert_eq!(output.stderr.matches("waiting: ").count(), 1);
+}
+
+#[test]
 fn the_address_comes_from_a_variable_or_an_argument_and_may_be_a_name() {
     skip_unless_barnabas!();
     let address = format!("localhost:{}", free_port());
