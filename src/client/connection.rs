@@ -383,6 +383,10 @@ fn is_tls_error(error: &io::Error) -> bool {
 
 async fn read_frame(stream: &mut dyn Stream) -> io::Result<Bytes> {
     let size = stream.read_i32().await?;
+    if size.to_be_bytes() == *b"HTTP" {
+        let cause = "the port belongs to an HTTP server, not to a listener of Kafka";
+        return Err(io::Error::new(io::ErrorKind::InvalidData, cause));
+    }
     let size = usize::try_from(size)
         .ok()
         .filter(|size| *size <= RESPONSE_BYTES_MAX);

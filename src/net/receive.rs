@@ -64,8 +64,15 @@ pub(super) fn describe_bad_frame(bad: BadFrame) -> String {
         BadFrame::TooLarge { size, .. } if size >> 16 == 0x1603 => {
             "the client uses TLS, but this listener does not".to_owned()
         }
+        BadFrame::TooLarge { size, .. } if is_http_method(size) => {
+            "the client uses HTTP; metrics and health checks are at http.address".to_owned()
+        }
         BadFrame::TooLarge { .. } | BadFrame::NotPositive(_) => bad.to_string(),
     }
+}
+
+fn is_http_method(size: usize) -> bool {
+    u32::try_from(size).is_ok_and(|size| matches!(&size.to_be_bytes(), b"GET " | b"HEAD"))
 }
 
 /// Reads available bytes; returns their number, 0 at the end of the stream. The connection holds no

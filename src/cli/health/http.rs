@@ -42,6 +42,9 @@ pub(super) async fn ask(address: &HttpAddress, question: Question, accepts_losse
             Some(answer) => return answer,
             None => "the response is no answer of a node".to_owned(),
         },
+        Ok(Err(error)) if error.is::<hyper::Error>() => {
+            format!("{error}; the port may belong to a listener of Kafka, not to http.address")
+        }
         Ok(Err(error)) => error.to_string(),
         Err(_) => format!("the time limit of {} s has passed", limit.as_secs()),
     };

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 use nix::sys::signal::Signal;
 use protocol_tests::broker::free_port;
+use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::health::{HttpServer, assert_fails_with, health_of};
 use protocol_tests::log_dirs::{SmallFileSystem, other_dir, prepare_with_two_log_dirs};
@@ -77,6 +78,20 @@ fn responses_are_plain_text_and_wrong_requests_are_explained() {
             assert!(response.contains(part), "{path}: {part}: {response}");
         }
     }
+}
+
+#[test]
+fn swapped_ports_are_explained() {
+    skip_unless_barnabas!();
+    let (broker, http) = start(Broker::prepare(&[]));
+    let address = broker.bootstrap();
+    let output = HttpServer { address }.health(&[]);
+    assert_fails_with(&output, "may belong to a listener of Kafka");
+    broker.wait_for_log("the client uses HTTP");
+
+    let output = run_built_in_tool("top", &["--bootstrap-server", &http.address], b"");
+    let error = output.stderr;
+    assert!(error.contains("belongs to an HTTP server"), "{error}");
 }
 
 #[test]
