@@ -181,6 +181,29 @@ fn the_skewed_topic_and_the_group_with_the_backlog_are_named() {
 }
 
 #[test]
+fn deleted_records_and_abandoned_groups_are_no_backlog() {
+    let mut observation = observe(|story| {
+        story.partition("orders", 1).offsets.as_mut().unwrap().start = 600;
+    });
+    let mut abandoned = observation.later.groups["billing"].clone();
+    abandoned.state = "Empty".to_owned();
+    for offsets in abandoned
+        .committed
+        .iter_mut()
+        .flat_map(|it| it.values_mut())
+    {
+        offsets.insert(0, (0, 0));
+    }
+    for sample in [&mut observation.earlier, &mut observation.later] {
+        sample.groups.insert("old".to_owned(), abandoned.clone());
+    }
+    let printed = text::format(&planned(&observation, "--group-capacity 150").unwrap());
+    for line in ["furthest behind     billing", "backlog drains      in 4 s"] {
+        assert!(printed.contains(line), "{printed}");
+    }
+}
+
+#[test]
 fn storage_follows_the_cleanup_of_the_topic() {
     let one_copy = |change: fn(&mut Story)| {
         measured(&observe(change), "")["storage_bytes"]["one_copy"].clone()
@@ -188,10 +211,13 @@ fn storage_follows_the_cleanup_of_the_topic() {
     // Partition 0 stays below the limit.
     let limited = one_copy(|it| it.config("orders").retention_bytes = Some(1e10));
     assert_eq!(limited, 16_048_000_000_u64);
-    assert_eq!(
-        one_copy(|it| it.config("orders").is_compacted = true),
-        500_000
-    );
+    let compacted = one_copy(|it| {
+        let config = it.config("orders");
+        (config.is_compacted, config.retention_seconds) = (true, None);
+    });
+    assert_eq!(compacted, 500_000);
+    let compacted_and_deleted = one_copy(|it| it.config("orders").is_compacted = true);
+    assert_eq!(compacted_and_deleted, one_copy(|_| {}));
     let unlimited = one_copy(|it| it.config("orders").retention_seconds = None);
     assert_eq!(unlimited, json!({ "at_least": 500_000 }));
     let unknown = one_copy(|it| it.cluster.topics.get_mut("orders").unwrap().config = None);
@@ -226,6 +252,8 @@ fn a_lost_broker_makes_the_sums_lower_bounds() {
         out["bytes_per_second"]["compressed"],
         json!({ "at_least": 40_000 })
     );
+    let printed = text::format(&planned(&observation, "").unwrap());
+    assert!(!printed.contains("none found"), "{printed}");
     let scaled = planned(&observation, "--records-per-second 5");
     assert!(scaled.err().unwrap().contains("whose sum is >80 records/s"));
 }

@@ -121,8 +121,14 @@ impl Observation {
         Ok(plan)
     }
 
-    /// The number of groups that read each topic: those with offsets for it that have members or
-    /// have committed in the meantime.
+    /// Whether a group with offsets for a topic has members, or has committed in the meantime.
+    fn is_reading(&self, group: &str, topic: &str) -> bool {
+        let [earlier, later] = [&self.earlier, &self.later]
+            .map(|sample| sample.groups.get(group)?.committed.as_ref()?.get(topic));
+        self.later.groups[group].state != "Empty" || earlier != later
+    }
+
+    /// The number of groups that read each topic.
     fn readers(&self, selected: &BTreeSet<String>, notes: &mut Gaps) -> Readers<'_> {
         let mut readers = Readers {
             counts: HashMap::new(),
@@ -130,15 +136,9 @@ impl Observation {
         };
         for (name, group) in &self.later.groups {
             readers.are_incomplete |= group.committed.is_none();
-            let before = self
-                .earlier
-                .groups
-                .get(name)
-                .and_then(|it| it.committed.as_ref());
-            let topics = group.committed.iter().flatten();
-            for (topic, offsets) in topics.filter(|(topic, _)| selected.contains(*topic)) {
-                let has_moved = before.and_then(|it| it.get(topic)) != Some(offsets);
-                if group.state != "Empty" || has_moved {
+            let topics = group.committed.iter().flatten().map(|(topic, _)| topic);
+            for topic in topics.filter(|topic| selected.contains(*topic)) {
+                if self.is_reading(name, topic) {
                     *readers.counts.entry(topic).or_default() += 1.0;
                 } else {
                     notes.add("groups without members and commits are not counted", name);
@@ -182,7 +182,8 @@ impl Observation {
             .map(|it| (it.name.as_str(), it.load.records_per_second));
         let rates: HashMap<&str, Figure> = rates.collect();
         let backlogs = self.later.groups.iter().filter_map(|(name, group)| {
-            let lags = || self.later.lags(group).filter(|it| rates.contains_key(it.0));
+            let is_read = |topic| rates.contains_key(topic) && self.is_reading(name, topic);
+            let lags = || self.later.backlogs(group).filter(|it| is_read(it.0));
             let read: BTreeSet<&str> = lags().map(|it| it.0).collect();
             let behind: Figure = lags().map(|it| it.2).sum();
             let arriving: Figure = read.iter().map(|topic| rates[topic]).sum();
@@ -325,8 +326,10 @@ fn retention(args: &CapacityArgs, topic: &Topic) -> Retention {
     let seconds = args.retention.or_else(|| topic.config?.retention_seconds);
     let bytes = topic.config.and_then(|it| it.retention_bytes);
     match topic.config {
-        // The size of a compacted topic depends on its keys.
-        Some(config) if config.is_compacted => Retention::Compacted,
+        // The size of a compacted topic depends on its keys; only a limit of its own bounds it.
+        Some(config) if config.is_compacted && config.retention_seconds.or(bytes).is_none() => {
+            Retention::Compacted
+        }
         _ if seconds.or(bytes).is_some() => Retention::Limited { seconds, bytes },
         Some(_) => Retention::Unlimited,
         None => Retention::Unknown,

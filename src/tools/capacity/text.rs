@@ -226,8 +226,10 @@ fn skewed(topics: &[TopicPlan]) -> Vec<String> {
         ))
     });
     let lines: Vec<String> = lines.collect();
+    let is_measured = |it: &TopicPlan| it.load.records_per_second.complete().is_some();
     match lines.is_empty() {
-        true => vec!["none found".to_owned()],
+        true if topics.iter().all(is_measured) => vec!["none found".to_owned()],
+        true => vec!["none among the partitions whose rates are known".to_owned()],
         false => lines,
     }
 }

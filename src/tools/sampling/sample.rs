@@ -98,13 +98,30 @@ impl Sample {
         &'a self,
         group: &'a Group,
     ) -> impl Iterator<Item = (&'a str, i32, Figure)> {
+        self.distances(group, |_, committed| committed)
+    }
+
+    /// The same without the records that were deleted before the group has read them.
+    pub(crate) fn backlogs<'a>(
+        &'a self,
+        group: &'a Group,
+    ) -> impl Iterator<Item = (&'a str, i32, Figure)> {
+        self.distances(group, |offsets, committed| committed.max(offsets.start))
+    }
+
+    fn distances<'a>(
+        &'a self,
+        group: &'a Group,
+        position: fn(Offsets, i64) -> i64,
+    ) -> impl Iterator<Item = (&'a str, i32, Figure)> {
         let topics = group.committed.iter().flatten();
-        topics.flat_map(|(name, offsets)| {
+        topics.flat_map(move |(name, offsets)| {
             let topic = self.topics.get(name);
             offsets.iter().filter_map(move |(index, committed)| {
                 let offsets = topic?.partitions.get(index)?.offsets;
                 // The commit may be newer than the end, which another broker has reported.
-                let lag = offsets.map(|it| it.end.saturating_sub(*committed).max(0) as f64);
+                let lag = offsets.map(|it| it.end.saturating_sub(position(it, *committed)));
+                let lag = lag.map(|it| it.max(0) as f64);
                 Some((name.as_str(), *index, lag.into()))
             })
         })
