@@ -24,7 +24,7 @@ fn shop(change: impl FnOnce(&mut Story)) -> (Story, Monitor) {
     story.write("orders", 0, 50_000, 100);
     story
         .commit("billing", "orders", 0, 0)
-        .commit("audit", "orders", 2, 0);
+        .commit("audit", "orders", 0, 20_000);
     let mut monitor = Monitor::new("b:9092".to_owned());
     monitor.update(Ok(story.sample()));
     for (index, records) in (0..).zip([1000, 1000, 7000, 1000]) {
@@ -102,7 +102,7 @@ fn the_hot_partition_and_the_trends_are_on_a_screen_of_80_by_24() {
         &[
             "orders 4 5,000 500 kB 6 MB 2 has 70 %",
             "billing Stable 48,000 -1k/s 48 s orders-0",
-            "audit Stable 7,000 +3.5k/s never orders-2",
+            "audit Stable 31,000 +500/s never orders-0",
         ],
     );
 }

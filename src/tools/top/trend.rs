@@ -6,7 +6,9 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// Six commits at the default of `auto.commit.interval.ms`.
+/// The default of `auto.commit.interval.ms`, and a second for the delays of a consumer.
+const COMMIT_SECONDS: f64 = 6.0;
+/// The age of the oldest sample, which covers several commits.
 const WINDOW: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -60,8 +62,12 @@ impl LagHistory {
         let slope = sum(&|x, y| (x - mean_x) * (y - mean_y)) / spread;
         let residuals = sum(&|x, y| (y - mean_y - slope * (x - mean_x)).powi(2));
         let standard_error = (residuals / (count - 2.0).max(1.0) / spread).sqrt();
+        let is_short = last.duration_since(*first).as_secs_f64() < COMMIT_SECONDS;
         if *lag == 0.0 || slope.abs() <= (2.0 * standard_error).max(0.01) {
             Trend::Steady
+        } else if is_short && *lag <= slope * COMMIT_SECONDS {
+            // The next commit may remove all of this lag.
+            Trend::Unknown
         } else if slope > 0.0 {
             Trend::Growing(slope)
         } else {
@@ -96,6 +102,13 @@ mod tests {
         }
         let trend = trend_at(60, |at| at * 300 + at % 5 * 1000);
         assert!(matches!(trend, Trend::Growing(250.0..350.0)), "{trend:?}");
+    }
+
+    #[test]
+    fn the_rise_between_two_commits_is_no_growth() {
+        assert_eq!(trend_at(2, |at| 3000 + at * 1000), Trend::Unknown);
+        assert_eq!(trend_at(2, |at| 9000 + at * 1000), Trend::Growing(1000.0));
+        assert_eq!(trend_at(6, |at| at * 1000), Trend::Growing(1000.0));
     }
 
     #[test]

@@ -86,14 +86,9 @@ fn a_known_load_is_measured_once_although_it_has_three_replicas() {
         matches!(
             first_row(output, "PARTITIONS")[..],
             [2.0, _, 630.0..770.0, 320.0..410.0, _]
-        )
+        ) && output.contains("never orders-2\n")
     });
-    for text in [
-        "3 of 3 brokers",
-        "All replicas are in sync.",
-        "## hot\n",
-        "never orders-2\n",
-    ] {
+    for text in ["3 of 3 brokers", "All replicas are in sync.", "## hot\n"] {
         assert!(top.contains(text), "{text}\n{top}");
     }
 
