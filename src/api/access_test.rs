@@ -3,46 +3,16 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kafka_protocol::messages::alter_configs_request::AlterConfigsResource;
-use kafka_protocol::messages::alter_partition_reassignments_request::{
-    ReassignablePartition, ReassignableTopic,
-};
-use kafka_protocol::messages::alter_replica_log_dirs_request::{
-    AlterReplicaLogDir, AlterReplicaLogDirTopic,
-};
-use kafka_protocol::messages::create_acls_request::AclCreation;
-use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
-use kafka_protocol::messages::create_topics_request::CreatableTopic;
-use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
-use kafka_protocol::messages::delete_records_request::{
-    DeleteRecordsPartition, DeleteRecordsTopic,
-};
+use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
-use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use kafka_protocol::messages::describe_producers_request::TopicRequest as ProducersOfTopic;
-use kafka_protocol::messages::describe_topic_partitions_request::TopicRequest as DescribedTopic;
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
-use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource as ChangedResource;
-use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::offset_commit_request::{
-    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
-use kafka_protocol::messages::offset_delete_request::{
-    OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
-};
-use kafka_protocol::messages::offset_fetch_request::{
-    OffsetFetchRequestGroup, OffsetFetchRequestTopics,
-};
-use kafka_protocol::messages::offset_for_leader_epoch_request::{
-    OffsetForLeaderPartition, OffsetForLeaderTopic,
-};
-use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::*;
-use kafka_protocol::protocol::{Decodable, HeaderVersion, Request, StrBytes};
+use kafka_protocol::protocol::Request;
 use tokio::sync::watch;
 
+use super::access_cases_test::{
+    Case, cases, decode_response, further_cases, id_of_t, offset_commit, request_frame, text, topic,
+};
 use super::context::{BrokerServices, NodeServices};
 use super::controller::{ActiveController, ControllerServices};
 use super::definition::find_api;
@@ -50,7 +20,7 @@ use super::state::client_metrics::ClientMetrics;
 use super::state::fetch_session::FetchSessionCache;
 use super::table::APIS;
 use super::{ApiDispatcher, LocalDispatcher};
-use crate::base::{DirectoryId, TopicId, Uuid};
+use crate::base::{DirectoryId, Uuid};
 use crate::client::{ControllerRoute, NodeConnector};
 use crate::controller::Controller;
 use crate::controller::testkit::test_settings;
@@ -67,10 +37,8 @@ use crate::os::disk::{Disk, TempDir};
 use crate::os::tasks::Tasks;
 use crate::protocol::chunk::Chunk;
 use crate::protocol::error::ErrorCode::{
-    self, ClusterAuthorizationFailed, DelegationTokenAuthorizationFailed, GroupAuthorizationFailed,
-    TopicAuthorizationFailed, TransactionalIdAuthorizationFailed,
+    self, DelegationTokenAuthorizationFailed, TopicAuthorizationFailed,
 };
-use crate::protocol::voter::VoterMessageRequest;
 use crate::quorum::{self, PublishedImage, Quorum};
 use crate::security::acl::{Acl, AclIndex, CLUSTER_NAME, Operation};
 use crate::security::authorizer::Authorizer;
@@ -328,25 +296,6 @@ async fn start_controller(quorum: &Quorum) -> ActiveController {
     ActiveController::new(watch::channel(Some(handle)).1)
 }
 
-fn request_frame<R: Request>(request: &R, version: i16) -> Bytes {
-    let mut frame = BytesMut::new();
-    frame.put_i16(R::KEY);
-    frame.put_i16(version);
-    frame.put_i32(7);
-    frame.put_i16(-1);
-    if R::header_version(version) >= 2 {
-        frame.put_u8(0);
-    }
-    request.encode(&mut frame, version).unwrap();
-    frame.freeze()
-}
-
-fn decode_response<R: Request>(mut frame: Bytes, version: i16) -> R::Response {
-    let is_flexible = R::Response::header_version(version) >= 1;
-    frame.advance(4 + 4 + usize::from(is_flexible));
-    R::Response::decode(&mut frame, version).unwrap()
-}
-
 /// The errors in all fields for error codes, without repetitions.
 fn error_codes(response: &str) -> Vec<i16> {
     let fields = response.split("error_code: ").skip(1);
@@ -355,360 +304,6 @@ fn error_codes(response: &str) -> Vec<i16> {
     codes.retain(|code| *code != 0);
     codes.dedup();
     codes
-}
-
-/// A request to one API, with the permissions that Kafka's handler needs for it.
-struct Case {
-    key: i16,
-    frame: fn() -> Bytes,
-    /// Decodes a response of a version and formats it with its field names.
-    format_response: fn(Bytes, i16) -> String,
-    is_for_controller: bool,
-    /// The permissions that the request needs together.
-    needed: &'static [&'static str],
-    /// The errors for a client without any permission; none if the response only omits something.
-    refused_with: &'static [ErrorCode],
-    /// Permissions that each suffice as well.
-    alternatives: &'static [&'static str],
-}
-
-macro_rules! cases {
-    ($($request:ident: $create:expr;
-       [$($needed:literal),+] => [$($code:ident),*] $(or [$($other:literal),+])?;)+) => {
-        [$(Case {
-            key: <$request as Request>::KEY,
-            frame: || {
-                let request: $request = $create;
-                request_frame(&request, latest_version::<$request>())
-            },
-            format_response: |frame, version| {
-                format!("{:?}", decode_response::<$request>(frame, version))
-            },
-            is_for_controller: false,
-            needed: &[$($needed),+],
-            refused_with: &[$($code),*],
-            alternatives: &[$($($other),+)?],
-        }),+]
-    };
-}
-
-fn latest_version<R: Request>() -> i16 {
-    find_api(APIS, R::KEY).unwrap().max
-}
-
-fn text(text: &'static str) -> StrBytes {
-    StrBytes::from_static_str(text)
-}
-
-fn topic() -> TopicName {
-    TopicName(text("t"))
-}
-
-/// The id of the topic `t` in the requests that Kafka refused.
-fn id_of_t() -> TopicId {
-    TopicId("Fdnx9WPQT7S2b8edNgxTaA".parse().unwrap())
-}
-
-fn group() -> GroupId {
-    GroupId(text("g"))
-}
-
-fn offset_commit() -> OffsetCommitRequest {
-    let committed = OffsetCommitRequestTopic::default()
-        .with_name(topic())
-        .with_partitions(vec![OffsetCommitRequestPartition::default()]);
-    OffsetCommitRequest::default()
-        .with_group_id(group())
-        .with_topics(vec![committed])
-}
-
-fn describe_acls() -> DescribeAclsRequest {
-    DescribeAclsRequest::default()
-        .with_resource_type_filter(1)
-        .with_pattern_type_filter(1)
-        .with_operation(1)
-        .with_permission_type(1)
-}
-
-const TOPIC_TYPE: i8 = 2;
-const BROKER_TYPE: i8 = 4;
-const LOGGER_TYPE: i8 = 8;
-const GROUP_TYPE: i8 = 32;
-
-fn cases() -> impl IntoIterator<Item = Case> {
-    cases! {
-        ProduceRequest: ProduceRequest::default()
-            .with_acks(1)
-            .with_topic_data(vec![TopicProduceData::default()
-                .with_topic_id(id_of_t().0.into())
-                .with_partition_data(vec![PartitionProduceData::default()])]);
-            ["WRITE topic t"] => [TopicAuthorizationFailed];
-        FetchRequest: FetchRequest::default()
-            .with_topics(vec![FetchTopic::default()
-                .with_topic_id(id_of_t().0.into())
-                .with_partitions(vec![FetchPartition::default()])]);
-            ["READ topic t"] => [TopicAuthorizationFailed];
-        ListOffsetsRequest: ListOffsetsRequest::default()
-            .with_replica_id(BrokerId(-1))
-            .with_topics(vec![ListOffsetsTopic::default()
-                .with_name(topic())
-                .with_partitions(vec![ListOffsetsPartition::default()])]);
-            ["DESCRIBE topic t"] => [TopicAuthorizationFailed];
-        MetadataRequest: MetadataRequest::default()
-            .with_topics(Some(vec![MetadataRequestTopic::default().with_name(Some(topic()))]));
-            ["DESCRIBE topic t"] => [TopicAuthorizationFailed];
-        OffsetCommitRequest: offset_commit();
-            ["READ group g", "READ topic t"] => [GroupAuthorizationFailed];
-        OffsetFetchRequest: OffsetFetchRequest::default()
-            .with_groups(vec![OffsetFetchRequestGroup::default()
-                .with_group_id(group())
-                .with_topics(Some(vec![OffsetFetchRequestTopics::default()
-                    .with_name(topic())
-                    .with_partition_indexes(vec![0])]))]);
-            ["DESCRIBE group g", "DESCRIBE topic t"] => [GroupAuthorizationFailed];
-        FindCoordinatorRequest: FindCoordinatorRequest::default()
-            .with_coordinator_keys(vec![text("g")]);
-            ["DESCRIBE group g"] => [GroupAuthorizationFailed];
-        JoinGroupRequest: JoinGroupRequest::default().with_group_id(group());
-            ["READ group g"] => [GroupAuthorizationFailed];
-        HeartbeatRequest: HeartbeatRequest::default().with_group_id(group());
-            ["READ group g"] => [GroupAuthorizationFailed];
-        LeaveGroupRequest: LeaveGroupRequest::default().with_group_id(group());
-            ["READ group g"] => [GroupAuthorizationFailed];
-        SyncGroupRequest: SyncGroupRequest::default()
-            .with_group_id(group())
-            .with_protocol_type(Some(text("consumer")))
-            .with_protocol_name(Some(text("range")));
-            ["READ group g"] => [GroupAuthorizationFailed];
-        DescribeGroupsRequest: DescribeGroupsRequest::default().with_groups(vec![group()]);
-            ["DESCRIBE group g"] => [GroupAuthorizationFailed];
-        ListGroupsRequest: ListGroupsRequest::default();
-            ["DESCRIBE group g"] => [] or ["DESCRIBE cluster"];
-        CreateTopicsRequest: CreateTopicsRequest::default()
-            .with_timeout_ms(1)
-            .with_topics(vec![CreatableTopic::default().with_name(TopicName(text("new")))]);
-            ["CREATE topic new"] => [TopicAuthorizationFailed] or ["CREATE cluster"];
-        DeleteTopicsRequest: DeleteTopicsRequest::default()
-            .with_timeout_ms(1)
-            .with_topics(vec![DeleteTopicState::default().with_name(Some(topic()))]);
-            ["DELETE topic t"] => [TopicAuthorizationFailed] or ["DELETE cluster"];
-        DeleteRecordsRequest: DeleteRecordsRequest::default()
-            .with_topics(vec![DeleteRecordsTopic::default()
-                .with_name(topic())
-                .with_partitions(vec![DeleteRecordsPartition::default()])]);
-            ["DELETE topic t"] => [TopicAuthorizationFailed];
-        InitProducerIdRequest: InitProducerIdRequest::default().with_transactional_id(None);
-            ["IDEMPOTENT_WRITE cluster"] => [ClusterAuthorizationFailed] or ["WRITE topic *"];
-        OffsetForLeaderEpochRequest: OffsetForLeaderEpochRequest::default()
-            .with_topics(vec![OffsetForLeaderTopic::default()
-                .with_topic(topic())
-                .with_partitions(vec![OffsetForLeaderPartition::default()])]);
-            ["DESCRIBE topic t"] => [TopicAuthorizationFailed] or ["CLUSTER_ACTION cluster"];
-        DescribeAclsRequest: describe_acls();
-            ["DESCRIBE cluster"] => [ClusterAuthorizationFailed];
-        CreateAclsRequest: CreateAclsRequest::default()
-            .with_creations(vec![AclCreation::default()
-                .with_resource_type(TOPIC_TYPE)
-                .with_resource_pattern_type(3)
-                .with_operation(3)
-                .with_permission_type(3)]);
-            ["ALTER cluster"] => [ClusterAuthorizationFailed];
-        DeleteAclsRequest: DeleteAclsRequest::default()
-            .with_filters(vec![DeleteAclsFilter::default()
-                .with_resource_type_filter(1)
-                .with_pattern_type_filter(1)
-                .with_operation(1)
-                .with_permission_type(1)]);
-            ["ALTER cluster"] => [ClusterAuthorizationFailed];
-        DescribeConfigsRequest: DescribeConfigsRequest::default()
-            .with_resources(vec![DescribeConfigsResource::default()
-                .with_resource_type(TOPIC_TYPE)
-                .with_resource_name(text("t"))]);
-            ["DESCRIBE_CONFIGS topic t"] => [TopicAuthorizationFailed];
-        AlterConfigsRequest: AlterConfigsRequest::default()
-            .with_resources(vec![AlterConfigsResource::default()
-                .with_resource_type(TOPIC_TYPE)
-                .with_resource_name(text("t"))]);
-            ["ALTER_CONFIGS topic t"] => [TopicAuthorizationFailed];
-        AlterReplicaLogDirsRequest: AlterReplicaLogDirsRequest::default()
-            .with_dirs(vec![AlterReplicaLogDir::default()
-                .with_topics(vec![AlterReplicaLogDirTopic::default()
-                    .with_name(topic())
-                    .with_partitions(vec![0])])]);
-            ["ALTER cluster"] => [ClusterAuthorizationFailed];
-        DescribeLogDirsRequest: DescribeLogDirsRequest::default();
-            ["DESCRIBE cluster"] => [ClusterAuthorizationFailed];
-        CreatePartitionsRequest: CreatePartitionsRequest::default()
-            .with_timeout_ms(1)
-            .with_topics(vec![CreatePartitionsTopic::default().with_name(topic())]);
-            ["ALTER topic t"] => [TopicAuthorizationFailed];
-        CreateDelegationTokenRequest: CreateDelegationTokenRequest::default()
-            .with_owner_principal_type(Some(text("User")))
-            .with_owner_principal_name(Some(text("bob")));
-            ["CREATE_TOKENS user User:bob"] => [DelegationTokenAuthorizationFailed];
-        DescribeDelegationTokenRequest: DescribeDelegationTokenRequest::default().with_owners(None);
-            ["DESCRIBE delegation token k"] => [] or ["DESCRIBE_TOKENS user User:bob"];
-        DeleteGroupsRequest: DeleteGroupsRequest::default().with_groups_names(vec![group()]);
-            ["DELETE group g"] => [GroupAuthorizationFailed];
-        ElectLeadersRequest: ElectLeadersRequest::default().with_timeout_ms(1);
-            ["ALTER cluster"] => [ClusterAuthorizationFailed];
-        IncrementalAlterConfigsRequest: IncrementalAlterConfigsRequest::default()
-            .with_resources(vec![ChangedResource::default()
-                .with_resource_type(TOPIC_TYPE)
-                .with_resource_name(text("t"))]);
-            ["ALTER_CONFIGS topic t"] => [TopicAuthorizationFailed];
-        AlterPartitionReassignmentsRequest: AlterPartitionReassignmentsRequest::default()
-            .with_timeout_ms(1)
-            .with_topics(vec![ReassignableTopic::default()
-                .with_name(topic())
-                .with_partitions(vec![ReassignablePartition::default()])]);
-            ["ALTER cluster"] => [ClusterAuthorizationFailed];
-        ListPartitionReassignmentsRequest: ListPartitionReassignmentsRequest::default();
-            ["DESCRIBE cluster"] => [ClusterAuthorizationFailed];
-        OffsetDeleteRequest: OffsetDeleteRequest::default()
-            .with_group_id(group())
-            .with_topics(vec![OffsetDeleteRequestTopic::default()
-                .with_name(topic())
-                .with_partitions(vec![OffsetDeleteRequestPartition::default()])]);
-            ["DELETE group g", "READ topic t"] => [GroupAuthorizationFailed];
-        DescribeClientQuotasRequest: DescribeClientQuotasRequest::default();
-            ["DESCRIBE_CONFIGS cluster"] => [ClusterAuthorizationFailed];
-        AlterClientQuotasRequest: AlterClientQuotasRequest::default()
-            .with_entries(vec![Default::default()]);
-            ["ALTER_CONFIGS cluster"] => [ClusterAuthorizationFailed];
-        DescribeUserScramCredentialsRequest: DescribeUserScramCredentialsRequest::default();
-            ["DESCRIBE cluster"] => [ClusterAuthorizationFailed];
-        AlterUserScramCredentialsRequest: AlterUserScramCredentialsRequest::default()
-            .with_deletions(vec![Default::default()]);
-            ["ALTER cluster"] => [ClusterAuthorizationFailed];
-        DescribeQuorumRequest: DescribeQuorumRequest::default();
-            ["DESCRIBE cluster"] => [ClusterAuthorizationFailed];
-        UpdateFeaturesRequest: UpdateFeaturesRequest::default();
-            ["ALTER cluster"] => [ClusterAuthorizationFailed];
-        DescribeClusterRequest: DescribeClusterRequest::default()
-            .with_endpoint_type(1)
-            .with_include_cluster_authorized_operations(true);
-            ["DESCRIBE cluster"] => [];
-        DescribeProducersRequest: DescribeProducersRequest::default()
-            .with_topics(vec![ProducersOfTopic::default()
-                .with_name(topic())
-                .with_partition_indexes(vec![0])]);
-            ["READ topic t"] => [TopicAuthorizationFailed];
-        UnregisterBrokerRequest: UnregisterBrokerRequest::default();
-            ["ALTER cluster"] => [ClusterAuthorizationFailed];
-        AllocateProducerIdsRequest: AllocateProducerIdsRequest::default();
-            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
-        AlterPartitionRequest: AlterPartitionRequest::default();
-            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
-        AssignReplicasToDirsRequest: AssignReplicasToDirsRequest::default();
-            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
-        BrokerHeartbeatRequest: BrokerHeartbeatRequest::default();
-            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
-        BrokerRegistrationRequest: BrokerRegistrationRequest::default();
-            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
-        ControllerRegistrationRequest: ControllerRegistrationRequest::default();
-            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
-        FetchSnapshotRequest: FetchSnapshotRequest::default();
-            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
-        EnvelopeRequest: EnvelopeRequest::default();
-            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
-        VoterMessageRequest: VoterMessageRequest::default();
-            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
-        AddPartitionsToTxnRequest: AddPartitionsToTxnRequest::default();
-            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
-        AddOffsetsToTxnRequest: AddOffsetsToTxnRequest::default()
-            .with_transactional_id(text("x").into())
-            .with_group_id(group());
-            ["WRITE transactional id x", "READ group g"] => [TransactionalIdAuthorizationFailed];
-        EndTxnRequest: EndTxnRequest::default().with_transactional_id(text("x").into());
-            ["WRITE transactional id x"] => [TransactionalIdAuthorizationFailed];
-        WriteTxnMarkersRequest: WriteTxnMarkersRequest::default()
-            .with_markers(vec![write_txn_markers_request::WritableTxnMarker::default()
-                .with_topics(vec![write_txn_markers_request::WritableTxnMarkerTopic::default()
-                    .with_name(topic())
-                    .with_partition_indexes(vec![0])])]);
-            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed] or ["ALTER cluster"];
-        TxnOffsetCommitRequest: TxnOffsetCommitRequest::default()
-            .with_transactional_id(text("x").into())
-            .with_group_id(group())
-            .with_topics(vec![txn_offset_commit_request::TxnOffsetCommitRequestTopic::default()
-                .with_name(topic())
-                .with_partitions(vec![Default::default()])]);
-            ["WRITE transactional id x", "READ group g", "READ topic t"] => [TransactionalIdAuthorizationFailed];
-        DescribeTransactionsRequest: DescribeTransactionsRequest::default()
-            .with_transactional_ids(vec![text("x").into()]);
-            ["DESCRIBE transactional id x"] => [TransactionalIdAuthorizationFailed];
-        ListTransactionsRequest: ListTransactionsRequest::default();
-            ["DESCRIBE transactional id x"] => [];
-        ConsumerGroupHeartbeatRequest: ConsumerGroupHeartbeatRequest::default()
-            .with_group_id(group())
-            .with_subscribed_topic_names(Some(vec![topic()]));
-            ["READ group g", "DESCRIBE topic t"] => [GroupAuthorizationFailed];
-        ConsumerGroupDescribeRequest: ConsumerGroupDescribeRequest::default()
-            .with_group_ids(vec![group()]);
-            ["DESCRIBE group g"] => [GroupAuthorizationFailed];
-        ListConfigResourcesRequest: ListConfigResourcesRequest::default();
-            ["DESCRIBE_CONFIGS cluster"] => [ClusterAuthorizationFailed];
-        DescribeTopicPartitionsRequest: DescribeTopicPartitionsRequest::default()
-            .with_topics(vec![DescribedTopic::default().with_name(topic())])
-            .with_response_partition_limit(1);
-            ["DESCRIBE topic t"] => [TopicAuthorizationFailed];
-    }
-}
-
-/// The requests that take another way through their API, or need another permission there.
-fn further_cases() -> impl Iterator<Item = Case> {
-    let on_broker = cases! {
-        FetchRequest: FetchRequest::default()
-            .with_replica_state(ReplicaState::default().with_replica_id(BrokerId(2)))
-            .with_topics(vec![FetchTopic::default()
-                .with_topic_id(id_of_t().0.into())
-                .with_partitions(vec![FetchPartition::default()])]);
-            ["CLUSTER_ACTION cluster"] => [TopicAuthorizationFailed];
-        InitProducerIdRequest: InitProducerIdRequest::default()
-            .with_transactional_id(Some(text("x").into()));
-            ["WRITE transactional id x"] => [TransactionalIdAuthorizationFailed];
-        FindCoordinatorRequest: FindCoordinatorRequest::default()
-            .with_key_type(1)
-            .with_coordinator_keys(vec![text("x")]);
-            ["DESCRIBE transactional id x"] => [TransactionalIdAuthorizationFailed];
-        DescribeConfigsRequest: describe_configs(BROKER_TYPE, "1");
-            ["DESCRIBE_CONFIGS cluster"] => [ClusterAuthorizationFailed];
-        DescribeConfigsRequest: describe_configs(GROUP_TYPE, "g");
-            ["DESCRIBE_CONFIGS group g"] => [GroupAuthorizationFailed];
-        IncrementalAlterConfigsRequest: change_configs(BROKER_TYPE, "");
-            ["ALTER_CONFIGS cluster"] => [ClusterAuthorizationFailed];
-        IncrementalAlterConfigsRequest: change_configs(GROUP_TYPE, "g");
-            ["ALTER_CONFIGS group g"] => [GroupAuthorizationFailed];
-        IncrementalAlterConfigsRequest: change_configs(LOGGER_TYPE, "1");
-            ["ALTER_CONFIGS cluster"] => [ClusterAuthorizationFailed];
-    };
-    let on_controller = cases! {
-        FetchRequest: FetchRequest::default();
-            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
-        DescribeAclsRequest: describe_acls();
-            ["DESCRIBE cluster"] => [ClusterAuthorizationFailed];
-        DescribeConfigsRequest: describe_configs(BROKER_TYPE, "1");
-            ["DESCRIBE_CONFIGS cluster"] => [ClusterAuthorizationFailed];
-        DescribeClusterRequest: DescribeClusterRequest::default().with_endpoint_type(2);
-            ["ALTER cluster"] => [ClusterAuthorizationFailed];
-    };
-    let on_controller = on_controller.map(|case| Case {
-        is_for_controller: true,
-        ..case
-    });
-    on_broker.into_iter().chain(on_controller)
-}
-
-fn describe_configs(kind: i8, name: &'static str) -> DescribeConfigsRequest {
-    let resource = DescribeConfigsResource::default().with_resource_type(kind);
-    DescribeConfigsRequest::default().with_resources(vec![resource.with_resource_name(text(name))])
-}
-
-fn change_configs(kind: i8, name: &'static str) -> IncrementalAlterConfigsRequest {
-    let resource = ChangedResource::default().with_resource_type(kind);
-    let resources = vec![resource.with_resource_name(text(name))];
-    IncrementalAlterConfigsRequest::default().with_resources(resources)
 }
 
 #[test]

@@ -62,6 +62,8 @@ mod transactions;
 mod versions;
 
 #[cfg(test)]
+mod access_cases_test;
+#[cfg(test)]
 mod access_test;
 
 pub(crate) use self::service::{ApiDispatcher, LocalDispatcher};
