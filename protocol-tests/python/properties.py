@@ -53,7 +53,8 @@ def main():
 
 def create(topics):
     admin = AdminClient({"bootstrap.servers": BOOTSTRAP})
-    wanted = [NewTopic(topic, PARTITIONS, 1) for topic in topics]
+    # The records are older than the default retention, which a slow run would see applied.
+    wanted = [NewTopic(topic, PARTITIONS, 1, config={"retention.ms": "-1"}) for topic in topics]
     wanted.append(NewTopic("append-time", 1, 1, config={"message.timestamp.type": "LogAppendTime"}))
     for future in admin.create_topics(wanted).values():
         future.result(30)
