@@ -1,6 +1,7 @@
 //! Leaders, in-sync replicas, reassignments, the active controller, and states that last.
 
 use std::fs;
+use std::time::Duration;
 
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
@@ -9,7 +10,7 @@ use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId};
 use protocol_tests::cluster::{Cluster, Roles, STEADY_QUORUM};
 use protocol_tests::log_dirs::{move_replica, other_dir, prepare_with_two_log_dirs, utf8};
 use protocol_tests::topics::{BROKER, alter_option, create_topic, delete_topic, set_option};
-use protocol_tests::wait::{LIMIT, wait_until};
+use protocol_tests::wait::{LIMIT, pause, wait_until};
 use protocol_tests::wire::{Connection, topic_name};
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 use serde_json::json;
@@ -21,6 +22,9 @@ const NO_CONTROLLER: &str = "this node has no active controller: a majority of t
 const OFFLINE: &str = "partitions are offline: they have no leader";
 const BELOW_MINIMUM: &str = "partitions are below min.insync.replicas: writes with acks=all fail";
 const LEADER_CHANGED: &str = "the leader of a partition has changed";
+
+/// The log compares the metadata every 50 ms, and has no line for a change of a topic that is new to it.
+const UNTIL_COMPARED: Duration = Duration::from_secs(1);
 
 /// No session expires in these tests, and leaders move only after failures.
 const OPTIONS: &[(&str, &str)] = &[
@@ -54,6 +58,7 @@ fn the_failure_and_the_return_of_a_broker_are_explained() {
     cluster.create_topic_on("single", &[&[2]], &[]);
     cluster.create_topic_on("moved", &[&[1]], &[]);
     cluster.write("moved", &["a", "b", "c"]);
+    pause(UNTIL_COMPARED);
     expect_line(
         cluster.node(1),
         json!({"message": "another node is the active controller", "controller": 4}),
@@ -125,10 +130,7 @@ fn an_unclean_election_is_a_warning() {
         &[("unclean.leader.election.enable", "true")],
     );
     cluster.stop(2);
-    expect_line(
-        cluster.node(1),
-        json!({"message": "the ISR of a partition has shrunk", "isr": "1"}),
-    );
+    cluster.wait_for_isr("t", &[1]);
     cluster.stop(1);
     cluster.restart(2);
     let message = "unclean election: records that the new leader lacks are lost";
@@ -151,6 +153,7 @@ fn many_partitions_give_few_lines_when_a_broker_is_killed() {
     for (index, part) in replicas.chunks(5000).enumerate() {
         cluster.create_topic_on(&format!("t{index}"), part, &[]);
     }
+    pause(UNTIL_COMPARED);
     cluster.kill(1);
     let controller = cluster.node(4);
     expect_line(
