@@ -19,8 +19,8 @@ use kafka_protocol::messages::write_txn_markers_request::{
 use kafka_protocol::messages::{
     AlterClientQuotasRequest, AlterConfigsRequest, AlterUserScramCredentialsRequest, ApiKey,
     CreateDelegationTokenRequest, CreatePartitionsRequest, DeleteGroupsRequest,
-    DeleteTopicsRequest, ElectLeadersRequest, ExpireDelegationTokenRequest, LeaveGroupRequest,
-    OffsetDeleteRequest, RenewDelegationTokenRequest, SaslAuthenticateRequest,
+    DeleteTopicsRequest, ElectLeadersRequest, ExpireDelegationTokenRequest, FindCoordinatorRequest,
+    LeaveGroupRequest, OffsetDeleteRequest, RenewDelegationTokenRequest, SaslAuthenticateRequest,
     SaslHandshakeRequest, UnregisterBrokerRequest, UpdateFeaturesRequest, WriteTxnMarkersRequest,
     alter_configs_request,
 };
@@ -357,7 +357,10 @@ impl Administration {
 
     fn change_groups(&mut self) {
         const OFFSETS: &str = "__consumer_offsets";
-        find_coordinator(&mut self.client, GROUP, "g");
+        // The answer may be an error, since the other broker lacks the listener of this client.
+        let request = FindCoordinatorRequest::default().with_key(str_bytes("g"));
+        self.client.call(3, &request);
+        find_coordinator(&mut Connection::open(self.cluster.node(1)), GROUP, "g");
         self.expect(
             1,
             "FindCoordinator",
