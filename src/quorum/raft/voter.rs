@@ -105,12 +105,18 @@ pub(crate) async fn run_voter(
         elections: &elections,
         fragments: Default::default(),
     };
+    let is_alone = shared.is_only_member();
+    if is_alone {
+        // It cannot lose the contact with itself.
+        let leader = Some(shared.settings.node_id);
+        shared.live_leader.send_replace(leader);
+    }
     let result = tokio::select! {
         biased;
         result = follow_raft_state(&running, stop) => result,
         () = requests.serve(queued) => Err(Fault::Ended),
         // A single voter needs no timers.
-        result = elections.run(), if !shared.is_only_member() => result,
+        result = elections.run(), if !is_alone => result,
     };
     let epoch = shared.leadership.borrow().epoch;
     shared.publish_leader(

@@ -15,7 +15,10 @@ use protocol_tests::wire::{Connection, topic_name};
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 use serde_json::json;
 
-use super::{expect_line, find_all, has_fields, lines, parse, start_cluster_with_json, use_json};
+use super::{
+    expect_line, find_all, has_fields, lines, parse, start_cluster_with_json, start_with_json,
+    use_json,
+};
 
 const NO_CONTROLLER: &str = "this node has no active controller: a majority of the controllers is down \
     or unreachable, so no leader is elected and no metadata changes";
@@ -118,6 +121,18 @@ fn the_failure_and_the_return_of_a_broker_are_explained() {
         let line = expect_line(controller, json!({"message": end}));
         assert!(line["seconds"].as_u64() >= Some(5), "{line}");
     }
+}
+
+#[test]
+fn a_healthy_node_that_is_alone_logs_no_lasting_state() {
+    skip_unless_barnabas!();
+    let broker = start_with_json(&[]);
+    Connection::open(&broker).create_topic_with_leaders("t", 1);
+    // A lasting state is first logged after five seconds.
+    pause(Duration::from_secs(7));
+    let mut warnings = find_all(&broker, &json!({"level": "WARN"}));
+    warnings.retain(|line| line["logger"] != "barnabas::server::dirs");
+    assert!(warnings.is_empty(), "{warnings:?}");
 }
 
 #[test]
