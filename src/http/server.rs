@@ -1,7 +1,7 @@
 //! Accepts HTTP connections and serves them with hyper.
 //!
-//! At the limit of connections, a new one replaces the one whose last request is the oldest. Idle and
-//! slow clients therefore cannot keep a health probe waiting, and idle connections need no timer.
+//! A connection carries one request. At the limit of connections, a new one replaces the oldest, so
+//! that idle and slow clients cannot keep a health probe waiting.
 
 use std::collections::VecDeque;
 use std::error::Error;
@@ -14,7 +14,6 @@ use std::time::Duration;
 use axum::Router;
 use futures_util::FutureExt;
 use hyper::server::conn::http1;
-use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use parking_lot::Mutex;
@@ -57,7 +56,7 @@ impl HttpServer {
         info!("serving metrics at http://{address}/metrics");
         let connections = Arc::new(Connections {
             router: routes::router(node),
-            by_last_request: Mutex::default(),
+            open: Mutex::default(),
             log_limit: LogLimit::default(),
         });
         let tasks = Tasks::new();
@@ -80,8 +79,8 @@ impl Drop for HttpServer {
 /// What all connections share.
 struct Connections {
     router: Router,
-    /// The signal that closes each open connection; the longest unused connection is first.
-    by_last_request: Mutex<VecDeque<Arc<Notify>>>,
+    /// The signal that closes each open connection; the oldest is first.
+    open: Mutex<VecDeque<Arc<Notify>>>,
     log_limit: LogLimit,
 }
 
@@ -103,17 +102,17 @@ impl Connections {
             };
             let this = self.clone();
             tasks.spawn_until_stopped("http-connection", async move {
-                let served = AssertUnwindSafe(this.serve(stream, peer, &close)).catch_unwind();
+                let served = AssertUnwindSafe(this.serve(stream, peer)).catch_unwind();
                 tokio::select! {
                     biased;
                     served = served => if served.is_err() {
                         error!(%peer, "an HTTP request panicked, which is a bug in the broker");
                     },
                     () = close.notified() => {
-                        debug!(%peer, "closing the longest unused HTTP connection for a new one");
+                        debug!(%peer, "closing the oldest HTTP connection for a new one");
                     }
                 }
-                let mut open = this.by_last_request.lock();
+                let mut open = this.open.lock();
                 open.retain(|it| !Arc::ptr_eq(it, &close));
                 drop(place);
             });
@@ -123,33 +122,23 @@ impl Connections {
     /// Adds a connection, and closes another one if the limit is reached.
     fn register(&self) -> Arc<Notify> {
         let close = Arc::new(Notify::new());
-        let mut open = self.by_last_request.lock();
+        let mut open = self.open.lock();
         if open.len() == CONNECTIONS_MAX
-            && let Some(unused) = open.pop_front()
+            && let Some(oldest) = open.pop_front()
         {
-            unused.notify_one();
+            oldest.notify_one();
         }
         open.push_back(close.clone());
         close
     }
 
-    fn record_request(&self, close: &Arc<Notify>) {
-        let mut open = self.by_last_request.lock();
-        let position = open.iter().position(|it| Arc::ptr_eq(it, close));
-        if let Some(used) = position.and_then(|position| open.remove(position)) {
-            open.push_back(used);
-        }
-    }
-
-    async fn serve(&self, stream: TcpStream, peer: SocketAddr, close: &Arc<Notify>) {
-        let router = TowerToHyperService::new(self.router.clone());
-        let service = service_fn(|request| {
-            self.record_request(close);
-            router.call(request)
-        });
+    async fn serve(&self, stream: TcpStream, peer: SocketAddr) {
+        let service = TowerToHyperService::new(self.router.clone());
         let connection = http1::Builder::new()
             // `nc` closes its half of the connection after the request.
             .half_close(true)
+            // Scripts that send a bare request read the response until the connection ends.
+            .keep_alive(false)
             .header_read_timeout(None)
             .max_buf_size(REQUEST_HEAD_MAX_BYTES)
             .max_header_size(REQUEST_HEAD_MAX_BYTES)

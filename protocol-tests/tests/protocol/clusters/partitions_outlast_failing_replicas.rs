@@ -17,6 +17,7 @@ use protocol_tests::skip_unless_barnabas;
 use protocol_tests::slow_disk::HeldSyncs;
 use protocol_tests::topics::delete_records;
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
+use protocol_tests::wait::LIMIT;
 use protocol_tests::wire::{encode_batch, frame, list_offsets, produce, record, topic_name};
 
 const LEADER_NOT_AVAILABLE: i16 = 5;
@@ -148,6 +149,7 @@ fn enable_metrics(cluster: &mut Cluster, id: i32) -> u16 {
 
 fn metric(port: u16, name: &str) -> u64 {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    stream.set_read_timeout(Some(LIMIT)).unwrap();
     stream.write_all(b"GET /metrics HTTP/1.1\r\n\r\n").unwrap();
     let mut text = String::new();
     stream.read_to_string(&mut text).unwrap();

@@ -47,16 +47,6 @@ fn read_to_end(mut stream: TcpStream) -> String {
     String::from_utf8_lossy(&response).into_owned()
 }
 
-#[track_caller]
-fn read_probe(stream: &mut TcpStream) {
-    let mut response = Vec::new();
-    while !response.ends_with(b"\r\n\r\nlive\n") {
-        let mut byte = [0];
-        stream.read_exact(&mut byte).unwrap();
-        response.extend(byte);
-    }
-}
-
 #[test]
 fn responses_are_plain_text_and_wrong_requests_are_explained() {
     skip_unless_barnabas!();
@@ -157,22 +147,14 @@ fn hostile_and_slow_clients_do_not_keep_a_probe_waiting() {
         exchange(&bytes);
     }
 
-    // A kept-alive connection has no deadline, so only a new one can replace the oldest of them.
-    let mut kept_alive: Vec<_> = (0..200)
-        .map(|_| {
-            let mut stream = connect(&http, PROBE);
-            read_probe(&mut stream);
-            stream
-        })
-        .collect();
-    let mut newest = kept_alive.pop().unwrap();
+    // A new connection replaces the oldest, long before the deadline of that.
+    let mut silent: Vec<_> = (0..200).map(|_| connect(&http, b"")).collect();
     let slow = [&b""[..], b"GET /heal"].map(|bytes| connect(&http, bytes));
-    assert_eq!(http.get("/readyz"), "200 ready\n");
-    assert_eq!(read_to_end(kept_alive.swap_remove(0)), "");
+    assert!(read_to_end(connect(&http, PROBE)).ends_with("\r\n\r\nlive\n"));
+    assert_eq!(read_to_end(silent.swap_remove(0)), "");
+    assert!(!broker.output().contains("the client is too slow"));
     assert_eq!(slow.map(read_to_end), ["", ""]);
     broker.wait_for_log("the client is too slow");
-    newest.write_all(PROBE).unwrap();
-    read_probe(&mut newest);
     assert!(!broker.output().contains("panicked"));
 }
 
