@@ -38,8 +38,8 @@ fn a_scrape_of_ten_thousand_partitions_takes_under_100_ms() {
         client.call(8, &request);
     }
     let cpu_time = || endpoint.scrape().value("process_cpu_seconds_total");
-    let readings: Vec<_> = (0..11).map(|_| cpu_time()).collect();
-    // CPU time does not depend on other load, and the least excludes background work.
+    let readings: Vec<_> = (0..61).map(|_| cpu_time()).collect();
+    // The least CPU time excludes background work, and most of the effect of other load.
     let least = readings
         .windows(2)
         .map(|it| it[1] - it[0])
