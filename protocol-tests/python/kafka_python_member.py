@@ -14,12 +14,23 @@ BOOTSTRAP, TOPIC, GROUP = sys.argv[1:4]
 class Listener(ConsumerRebalanceListener):
     def __init__(self, events):
         self.events = events
+        self.has_new_assignment = False
 
     def on_partitions_assigned(self, assigned):
+        self.has_new_assignment = True
         self.events.assigned(one.partition for one in assigned)
 
     def on_partitions_revoked(self, revoked):
         self.events.revoked(one.partition for one in revoked)
+
+
+def seek_to_committed(consumer):
+    """Avoids a bug of kafka-python 3.0.12, which drops an assignment that arrives between two polls.
+
+    It then keeps its position in a partition that another member has read in the meantime.
+    """
+    for partition in consumer.assignment():
+        consumer.seek(partition, consumer.committed(partition) or 0)
 
 
 def main():
@@ -34,9 +45,15 @@ def main():
         heartbeat_interval_ms=500,
         max_poll_records=20,
     )
-    subscribe_kafka_python(consumer, TOPIC, Listener(events))
+    listener = Listener(events)
+    subscribe_kafka_python(consumer, TOPIC, listener)
     while events.is_running():
-        for partition, records in consumer.poll(timeout_ms=100).items():
+        polled = consumer.poll(timeout_ms=100)
+        if listener.has_new_assignment:
+            listener.has_new_assignment = False
+            seek_to_committed(consumer)
+            continue
+        for partition, records in polled.items():
             for record in records:
                 events.got(partition.partition, record.offset, record.value)
             end = records[-1].offset + 1
