@@ -107,7 +107,9 @@ fn the_metrics_of_java_clients_follow_a_subscription_of_the_stock_tool() {
         );
         start_stock_tool(tool, &arguments.split(' ').collect::<Vec<_>>())
     };
-    let mut producer = start("kafka-console-producer", "--sync");
+    // A stall of the client can exceed the default of 1.5 s. It then stops pushing for minutes.
+    let options = "--sync --request-timeout-ms 90000";
+    let mut producer = start("kafka-console-producer", options);
     let consumer = start("kafka-console-consumer", "--group g --from-beginning");
 
     let sent = "kafka_client_producer_topic_record_send_total";
