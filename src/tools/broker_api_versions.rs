@@ -15,14 +15,14 @@ use super::tool::Tool;
 use crate::client::Cluster;
 use crate::protocol::error::ErrorCode;
 
-pub(crate) const TOOL: Tool = Tool {
-    name: "broker-api-versions",
-    syntax: Syntax {
+pub(crate) const TOOL: Tool = Tool::with_options(
+    "broker-api-versions",
+    Syntax {
         purpose: "This tool lists the versions of the APIs of each broker.",
         options: &[BOOTSTRAP_SERVER, COMMAND_CONFIG],
     },
-    run: |options| Box::pin(run(options)),
-};
+    |options| Box::pin(run(options)),
+);
 
 /// The APIs of the clients of Kafka 4.1: key, name, oldest and newest version.
 const CLIENT_APIS: &[(i16, &str, i16, i16)] = &[

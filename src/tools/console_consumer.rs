@@ -22,9 +22,9 @@ use crate::client::{
 use crate::os::{clock, random};
 use crate::protocol::error::ErrorCode;
 
-pub(crate) const TOOL: Tool = Tool {
-    name: "console-consumer",
-    syntax: Syntax {
+pub(crate) const TOOL: Tool = Tool::with_options(
+    "console-consumer",
+    Syntax {
         purpose: "This tool helps to read data from Kafka topics and outputs it to standard output.",
         options: &[
             BOOTSTRAP_SERVER,
@@ -103,8 +103,8 @@ pub(crate) const TOOL: Tool = Tool {
             ),
         ],
     },
-    run: |options| Box::pin(run(options)),
-};
+    |options| Box::pin(run(options)),
+);
 
 /// The defaults of Java's consumer.
 const SESSION_TIMEOUT_MS: i32 = 45_000;

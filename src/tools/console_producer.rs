@@ -19,9 +19,9 @@ use crate::os::tasks;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::records::compress::{Codec, Compression};
 
-pub(crate) const TOOL: Tool = Tool {
-    name: "console-producer",
-    syntax: Syntax {
+pub(crate) const TOOL: Tool = Tool::with_options(
+    "console-producer",
+    Syntax {
         purpose: "This tool helps to read data from standard input and publish it to Kafka.",
         options: &[
             BOOTSTRAP_SERVER,
@@ -91,8 +91,8 @@ pub(crate) const TOOL: Tool = Tool {
             ),
         ],
     },
-    run: |options| Box::pin(run(options)),
-};
+    |options| Box::pin(run(options)),
+);
 
 const NO_EFFECT: &str = "No effect.";
 const UNLIMITED_RETRIES: &str = "No effect: delivery.timeout.ms limits the repetitions.";

@@ -13,9 +13,9 @@ use super::output::{print_error, print_line};
 use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use super::tool::Tool;
 
-pub(crate) const TOOL: Tool = Tool {
-    name: "get-offsets",
-    syntax: Syntax {
+pub(crate) const TOOL: Tool = Tool::with_options(
+    "get-offsets",
+    Syntax {
         purpose: "This tool prints offsets of topic partitions.",
         options: &[
             BOOTSTRAP_SERVER,
@@ -45,8 +45,8 @@ pub(crate) const TOOL: Tool = Tool {
             OptionSpec::flag("exclude-internal-topics", "Ignore internal topics."),
         ],
     },
-    run: |options| Box::pin(run(options)),
-};
+    |options| Box::pin(run(options)),
+);
 
 async fn run(options: Options) -> ExitCode {
     let required = options.require(&[BOOTSTRAP_SERVER.name]);

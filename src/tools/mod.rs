@@ -3,6 +3,7 @@
 //!
 //! - `tool`: what each tool provides, and how it is run.
 //! - `options`: parses and describes options.
+//! - `subcommands`: the same for tools with sub-commands, whose parser in Kafka has other rules.
 //! - `session`: connects to the cluster.
 //! - `exception`: errors with the names and messages that Kafka's tools print.
 //! - `output`: lines and tables on standard output.
@@ -33,6 +34,11 @@ mod output;
 mod record_format;
 mod sampling;
 mod session;
+#[cfg_attr(
+    not(test),
+    expect(dead_code, reason = "only `storage` has sub-commands so far")
+)]
+pub(crate) mod subcommands;
 mod tool;
 pub(crate) mod top;
 mod topics;

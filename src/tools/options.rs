@@ -10,7 +10,7 @@ use super::output::{print_error, print_line};
 const HELP_WIDTH: usize = 80;
 
 /// The version of Kafka whose tools these are.
-const KAFKA_VERSION: &str = "4.1.2";
+pub(super) const KAFKA_VERSION: &str = "4.1.2";
 
 /// The options of one tool.
 pub(super) struct Syntax {

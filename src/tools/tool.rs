@@ -6,23 +6,52 @@ use std::process::ExitCode;
 
 use super::options::{Options, Syntax};
 use super::output;
+use super::subcommands::{Call, Parser};
 
 /// One of Kafka's tools.
 pub(crate) struct Tool {
     /// The name of the sub-command, such as `topics`.
     pub(crate) name: &'static str,
-    pub(super) syntax: Syntax,
-    pub(super) run: fn(Options) -> Pin<Box<dyn Future<Output = ExitCode>>>,
+    entry: Entry,
 }
 
+/// The parser of a tool, and the function that receives its result.
+enum Entry {
+    Options(Syntax, Main<Options>),
+    Subcommands(Parser, Main<Call>),
+}
+
+type Main<A> = fn(A) -> Pin<Box<dyn Future<Output = ExitCode>>>;
+
 impl Tool {
+    /// A tool that Kafka parses with joptsimple.
+    pub(super) const fn with_options(
+        name: &'static str,
+        syntax: Syntax,
+        main: Main<Options>,
+    ) -> Self {
+        let entry = Entry::Options(syntax, main);
+        Self { name, entry }
+    }
+
+    /// A tool that Kafka parses with argparse4j.
+    #[expect(dead_code, reason = "only `storage` has sub-commands so far")]
+    pub(super) const fn with_subcommands(
+        name: &'static str,
+        parser: Parser,
+        main: Main<Call>,
+    ) -> Self {
+        let entry = Entry::Subcommands(parser, main);
+        Self { name, entry }
+    }
+
     /// Parses the arguments of the tool, runs it and returns its exit code.
     pub(crate) fn run(&'static self, arguments: &[String]) -> ExitCode {
-        let options = match self.syntax.parse(arguments) {
-            Ok(options) => options,
-            Err(exit_code) => return exit_code,
+        let command = match &self.entry {
+            Entry::Options(syntax, main) => syntax.parse(arguments).map(main),
+            Entry::Subcommands(parser, main) => parser.parse(arguments).map(main),
         };
-        run_to_end((self.run)(options))
+        command.map_or_else(|exit_code| exit_code, run_to_end)
     }
 }
 

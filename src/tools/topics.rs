@@ -36,9 +36,9 @@ use super::tool::Tool;
 use crate::client::{Cluster, Target};
 use crate::protocol::error::ErrorCode;
 
-pub(crate) const TOOL: Tool = Tool {
-    name: "topics",
-    syntax: Syntax {
+pub(crate) const TOOL: Tool = Tool::with_options(
+    "topics",
+    Syntax {
         purpose: "This tool helps to create, delete, describe, or change a topic.",
         options: &[
             BOOTSTRAP_SERVER,
@@ -116,8 +116,8 @@ pub(crate) const TOOL: Tool = Tool {
             ),
         ],
     },
-    run: |options| Box::pin(run(options)),
-};
+    |options| Box::pin(run(options)),
+);
 
 const ACTIONS: [&str; 5] = ["create", "list", "alter", "describe", "delete"];
 const REPORTS: [&str; 4] = [

@@ -1,6 +1,6 @@
 //! The commands of the tool, with their arguments and help texts.
 
-use super::arguments::{Argument, Command};
+use crate::tools::subcommands::{Argument, Command, Parser};
 
 pub(super) const CONFIG: Argument = Argument::with_value(
     "--config",
@@ -16,7 +16,14 @@ pub(super) const RELEASE_VERSION: Argument = Argument::with_value(
     "The release of Kafka whose features are meant, from 3.3 to 4.1, which is the default.",
 );
 
-pub(super) const COMMANDS: &[Command] = &[
+pub(super) const PARSER: Parser = Parser {
+    program: "kafka-storage",
+    text: "Formats and describes the log directories of a node.",
+    arguments: &[],
+    commands: COMMANDS,
+};
+
+const COMMANDS: &[Command] = &[
     Command {
         name: "info",
         text: "Describe the log directories of a node.",
@@ -47,18 +54,21 @@ pub(super) const COMMANDS: &[Command] = &[
                 "FEATURE",
                 "The level of a feature, such as group.version=1. Can be repeated.",
             ),
-            Argument::flag("--standalone", "-s", "Make this controller the only voter."),
+            Argument::flag("--standalone", "-s", "Make this controller the only voter.")
+                .exclusive(),
             Argument::flag(
                 "--no-initial-controllers",
                 "-N",
                 "Format a broker that joins an existing cluster.",
-            ),
+            )
+            .exclusive(),
             Argument::with_value(
                 "--initial-controllers",
                 "-I",
                 "INITIAL_CONTROLLERS",
                 "The first voters: id@host:port:directory-id, separated by commas.",
-            ),
+            )
+            .exclusive(),
         ],
     },
     Command {
@@ -82,11 +92,4 @@ pub(super) const COMMANDS: &[Command] = &[
         text: "Print a new id for a cluster or directory.",
         arguments: &[],
     },
-];
-
-/// The arguments of which only one can be given.
-pub(super) const VOTER_ARGUMENTS: [&str; 3] = [
-    "--standalone",
-    "--no-initial-controllers",
-    "--initial-controllers",
 ];

@@ -3,7 +3,6 @@
 
 use std::path::Path;
 
-use super::arguments::Call;
 use super::commands::RELEASE_VERSION;
 use super::output::print_line;
 use super::scram;
@@ -19,6 +18,7 @@ use crate::os::disk::Disk;
 use crate::os::random;
 use crate::protocol::records::control::{Voter, VoterEndpoint};
 use crate::quorum;
+use crate::tools::subcommands::Call;
 
 /// The directory of the metadata log in the metadata directory.
 const METADATA_LOG_DIR: &str = "__cluster_metadata-0";

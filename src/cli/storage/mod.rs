@@ -2,12 +2,10 @@
 //! its directories itself; formatting them before chooses the cluster id, features and voters.
 //!
 //! - `commands`: the commands with their arguments
-//! - `arguments`: parses the command line
-//! - `scram`: parses the credentials of users in it
+//! - `scram`: parses the credentials of users in the command line
 //! - `format`: writes the files of a formatted directory
 //! - `output`: prints lines
 
-mod arguments;
 mod commands;
 mod format;
 mod output;
@@ -16,8 +14,7 @@ mod scram;
 use std::path::Path;
 use std::process::ExitCode;
 
-use self::arguments::{Call, Stop};
-use self::commands::{COMMANDS, CONFIG, RELEASE_VERSION, VOTER_ARGUMENTS};
+use self::commands::{CONFIG, PARSER, RELEASE_VERSION};
 use self::format::directories;
 use self::output::{fail, print_line, print_list};
 use super::settings;
@@ -27,16 +24,13 @@ use crate::metadata::releases::FEATURES;
 use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
 use crate::os::disk::Disk;
 use crate::os::random;
+use crate::tools::subcommands::Call;
 
 /// Runs a command and returns its exit code.
 pub(super) fn run(words: &[String]) -> ExitCode {
-    let call = match arguments::parse(COMMANDS, &VOTER_ARGUMENTS, words) {
+    let call = match PARSER.parse(words) {
         Ok(call) => call,
-        Err(Stop::Help(text)) => {
-            print_line(&text);
-            return ExitCode::SUCCESS;
-        }
-        Err(Stop::Invalid(text)) => return fail(&text),
+        Err(exit_code) => return exit_code,
     };
     let done = match call.command.name {
         "info" => return info(&call),

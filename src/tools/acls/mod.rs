@@ -16,11 +16,8 @@ use super::output::print_line;
 use super::session;
 use super::tool::Tool;
 
-pub(crate) const TOOL: Tool = Tool {
-    name: "acls",
-    syntax: arguments::SYNTAX,
-    run: |options| Box::pin(run(options)),
-};
+pub(crate) const TOOL: Tool =
+    Tool::with_options("acls", arguments::SYNTAX, |options| Box::pin(run(options)));
 
 async fn run(options: Options) -> ExitCode {
     match execute(&options).await {

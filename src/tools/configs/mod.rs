@@ -25,9 +25,9 @@ use super::output::{print_error, print_line};
 use super::session::{self, BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use super::tool::Tool;
 
-pub(crate) const TOOL: Tool = Tool {
-    name: "configs",
-    syntax: Syntax {
+pub(crate) const TOOL: Tool = Tool::with_options(
+    "configs",
+    Syntax {
         purpose: "This tool describes and changes the options of topics, clients, users, brokers, IP \
                   addresses, client metrics and groups.",
         options: &[
@@ -89,8 +89,8 @@ pub(crate) const TOOL: Tool = Tool {
             ),
         ],
     },
-    run: |options| Box::pin(run(options)),
-};
+    |options| Box::pin(run(options)),
+);
 
 async fn run(options: Options) -> ExitCode {
     match execute(&options).await {

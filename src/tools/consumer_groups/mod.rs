@@ -33,9 +33,9 @@ use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use super::tool::Tool;
 use crate::base::re2::TopicRegex;
 
-pub(crate) const TOOL: Tool = Tool {
-    name: "consumer-groups",
-    syntax: Syntax {
+pub(crate) const TOOL: Tool = Tool::with_options(
+    "consumer-groups",
+    Syntax {
         purpose: "This tool helps to list all consumer groups, describe a consumer group, delete \
                   consumer group info, or reset consumer group offsets.",
         options: &[
@@ -131,8 +131,8 @@ pub(crate) const TOOL: Tool = Tool {
             ),
         ],
     },
-    run: |options| Box::pin(run(options)),
-};
+    |options| Box::pin(run(options)),
+);
 
 const TIMEOUT_MS: i64 = 30_000;
 
