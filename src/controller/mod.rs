@@ -12,7 +12,6 @@
 //! - `brokers`: registration, heartbeats, fencing, shutdown.
 //! - `sessions`: broker sessions.
 //! - `topics`: creating and deleting topics, adding partitions.
-//! - `placement`: replica placement.
 //! - `partitions`: ISR changes and leader elections.
 //! - `partition_change`: builds PartitionChangeRecords.
 //! - `last_replicas`: the replicas that had all records when a partition lost its leader.
@@ -49,7 +48,6 @@ mod partition_change;
 mod partitions;
 #[cfg(test)]
 mod partitions_test;
-mod placement;
 mod producer_ids;
 mod quotas;
 mod reassign;

@@ -9,11 +9,11 @@ use crate::machine::Now;
 use crate::metadata::image::configs::{DynamicOptions, Resource};
 use crate::metadata::image::topics::{LeaderRecovery, Partition, Topic};
 use crate::metadata::names;
+use crate::metadata::placement::{UsableBroker, place_replicas};
 use crate::metadata::record::{Record, RemoveTopicRecord, TopicRecord};
 use crate::protocol::error::{ErrorCode, Refusal};
 
 use super::decision::{ControllerResult, Decision, MAX_RECORDS, too_many_records};
-use super::placement::{UsableBroker, place_replicas};
 use super::requests::{
     CreatePartitions, CreateTopics, CreatedTopic, DeleteTopicResult, DeleteTopics, NewPartitions,
     NewTopic, ReplicaAssignment, TopicNameOrId,

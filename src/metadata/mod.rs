@@ -3,6 +3,7 @@
 //! - `record`: all metadata records and their encoding
 //! - `image`: the state that results from replaying the records
 //! - `names`: valid topic names
+//! - `placement`: the brokers for the replicas of new partitions
 //! - `view`: queries on the image for request handlers
 //! - `version`: the record versions that each metadata.version allows
 //! - `releases`: the releases of Kafka by their metadata.version
@@ -11,6 +12,7 @@
 pub(crate) mod bootstrap;
 pub(crate) mod image;
 pub(crate) mod names;
+pub(crate) mod placement;
 pub(crate) mod record;
 pub(crate) mod releases;
 pub(crate) mod version;

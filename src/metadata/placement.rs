@@ -10,18 +10,18 @@ use crate::base::NodeId;
 use crate::protocol::error::{ErrorCode, Refusal};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct UsableBroker<'a> {
-    pub(super) id: NodeId,
-    pub(super) rack: Option<&'a str>,
-    pub(super) fenced: bool,
+pub(crate) struct UsableBroker<'a> {
+    pub(crate) id: NodeId,
+    pub(crate) rack: Option<&'a str>,
+    pub(crate) fenced: bool,
 }
 
 /// Returns a random number that is less than its argument.
-pub(super) type RandomBelow<'a> = &'a dyn Fn(u64) -> u64;
+pub(crate) type RandomBelow<'a> = &'a dyn Fn(u64) -> u64;
 
 /// Returns the brokers of the replicas for each of `partition_count` new partitions. The first
 /// broker of each list becomes the leader.
-pub(super) fn place_replicas(
+pub(crate) fn place_replicas(
     brokers: &[UsableBroker<'_>],
     partition_count: usize,
     replication_factor: i16,
