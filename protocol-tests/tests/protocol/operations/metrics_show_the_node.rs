@@ -287,7 +287,8 @@ fn a_hanging_transaction_is_counted_and_logged_until_it_ends() {
         broker.restart();
     }
     producer.abort(&mut Connection::open(&broker));
-    assert_eq!(endpoint.wait_for(held_back, 0.0).value(late), 0.0);
+    endpoint.wait_for(held_back, 0.0);
+    endpoint.wait_for(late, 0.0);
 }
 
 #[test]
