@@ -14,6 +14,8 @@ RUN apt-get update \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
+# The context has no repository, so `barnabas --version` gets its commit from this argument.
+ARG BARNABAS_COMMIT
 # A static binary needs no files of a distribution. The explicit target keeps build scripts dynamic.
 RUN target=$(rustc -vV | sed -n 's/^host: //p') \
  && RUSTFLAGS='-C target-feature=+crt-static' \

@@ -1,5 +1,6 @@
 //! What all other modules use: ids, deadlines, back-offs, rates, histograms, variable-length
-//! integers, a hash, regular expressions of RE2 and Java, and short lists of names for the log.
+//! integers, a hash, regular expressions of RE2 and Java, short lists of names for the log, and
+//! the version.
 //!
 //! This module does no I/O, reads no clock and uses no random numbers, except to seed hash maps.
 
@@ -14,6 +15,7 @@ pub(crate) mod rate;
 pub(crate) mod re2;
 pub(crate) mod timers;
 pub(crate) mod varint;
+pub(crate) mod version;
 
 use std::collections::HashMap;
 

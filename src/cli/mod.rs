@@ -27,6 +27,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 
 use self::settings::StartArgs;
 use self::signals::StopSignals;
+use crate::base::version;
 use crate::config::BrokerConfig;
 use crate::config::markdown::options_as_markdown;
 use crate::http::metrics_as_markdown;
@@ -38,7 +39,8 @@ use crate::tools;
 ///
 /// Without a command, a single node starts on localhost:9092 and keeps its data in ./barnabas-data.
 #[derive(Debug, Parser)]
-#[command(name = "barnabas", version, max_term_width = 100, after_help = tools::list())]
+#[command(name = "barnabas", version = version::DESCRIPTION)]
+#[command(max_term_width = 100, after_help = tools::list())]
 struct Cli {
     #[command(subcommand)]
     command: Option<Command>,

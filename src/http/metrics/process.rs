@@ -2,6 +2,7 @@
 
 use super::exposition::{Exposition, Sample};
 use super::table::Metric;
+use crate::base::version::{COMMIT, RELEASE};
 use crate::http::view::NodeView;
 use crate::os::{limits, process};
 
@@ -11,10 +12,10 @@ pub(super) fn collect(out: &mut Exposition, node: &NodeView, started_ms: i64) {
         (true, false) => "broker",
         (false, _) => "controller",
     };
-    let version = env!("CARGO_PKG_VERSION");
+    let (version, commit) = (RELEASE.into(), COMMIT.into());
     out.add(
         Metric::BuildInfo,
-        &[&version.into(), &node.id.0.into(), &roles.into()],
+        &[&version, &commit, &node.id.0.into(), &roles.into()],
         1,
     );
     out.set(Metric::StartTime, started_ms.value() / 1000.0);

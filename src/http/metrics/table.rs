@@ -328,8 +328,8 @@ metrics! {
         IsVoterResponding: Gauge "barnabas_quorum_voter_responding" [voter];
     }
     "Process" {
-        /// 1, with the version of the program and the id and the roles of the node.
-        BuildInfo: Gauge "barnabas_build_info" [version, node_id, roles];
+        /// 1, with the version and the commit of the program, and the id and the roles of the node.
+        BuildInfo: Gauge "barnabas_build_info" [version, commit, node_id, roles];
         /// Start of the node, in seconds since 1970.
         StartTime: Gauge "process_start_time_seconds";
         /// User and system CPU time.

@@ -2,6 +2,7 @@
 
 use tracing::info;
 
+use crate::base::version::{COMMIT, RELEASE};
 use crate::config::BrokerConfig;
 use crate::config::listeners::{Endpoint, print_endpoints};
 use crate::metadata::record;
@@ -15,8 +16,8 @@ pub(in crate::server) fn log_version(config: &BrokerConfig) {
         (true, false) => "broker",
         (false, _) => "controller",
     };
-    let (version, node_id) = (env!("CARGO_PKG_VERSION"), config.node_id);
-    info!(version, node_id, roles, "starting Barnabas");
+    let (version, commit, node_id) = (RELEASE, COMMIT, config.node_id);
+    info!(version, commit, node_id, roles, "starting Barnabas");
 }
 
 /// Logs the place of the node in its cluster. `advertised` has the actual ports in place of port 0.
