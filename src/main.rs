@@ -30,5 +30,6 @@ use std::process::ExitCode;
 static ALLOCATOR: os::allocator::Allocator = os::allocator::Allocator;
 
 fn main() -> ExitCode {
+    os::resolver::avoid_shared_libraries();
     cli::run()
 }

@@ -15,6 +15,7 @@ pub(crate) mod node_denial;
 pub(crate) mod page_cache;
 pub(crate) mod process;
 pub(crate) mod random;
+pub(crate) mod resolver;
 pub(crate) mod signals;
 #[cfg(test)]
 pub(crate) mod sim;
