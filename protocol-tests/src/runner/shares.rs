@@ -46,6 +46,7 @@ const SHARES: &[(&str, Share)] = &[
     ("kcat_returns_every_byte", Share::None),
     ("clients_log_in::sessions", Share::None),
     ("protocol::containers", Share::None),
+    ("kubernetes_example_forms_a_cluster", Share::None),
     ("quorum_survives_lost_controllers", Share::None),
     ("acls_are_enforced", Share::None),
     ("quorum_is_never_split", Share::None),

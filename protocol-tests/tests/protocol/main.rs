@@ -7,6 +7,7 @@ mod clusters;
 mod containers;
 mod costs;
 mod groups;
+mod installation;
 mod monitoring;
 mod operations;
 mod requests;
