@@ -10,10 +10,11 @@
 //! - `record_format`: how a record is printed.
 //! - `names`: names and filters in requests.
 //! - `offsets`: requests offsets from partition leaders.
-//! - `sampling`: reads the state of a whole cluster, for `top` and `capacity`. These two commands
-//!   have no counterpart in Kafka.
+//! - `sampling`: reads the state of a whole cluster, for `top`, `capacity` and `balance`. These
+//!   commands have no counterpart in Kafka.
 //! - `figure`, `units`, `values`: their numbers, and how these are printed and typed.
 //! - `columns`: their names and tables as text.
+//! - `signals`: the signals that end them.
 //! - The other modules have one tool each.
 
 mod acls;
@@ -34,6 +35,7 @@ mod output;
 mod record_format;
 mod sampling;
 mod session;
+mod signals;
 #[cfg_attr(
     not(test),
     expect(dead_code, reason = "only `storage` has sub-commands so far")

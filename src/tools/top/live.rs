@@ -6,12 +6,11 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use crossterm::event::{self, Event};
-use futures_util::future::select_all;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
 use super::super::sampling::sample::Sample;
 use super::super::sampling::sampler::Sampler;
+use super::super::signals::stop_signal;
 use super::controls::{Controls, Request, Scrolling};
 use super::monitor::Monitor;
 use super::screen;
@@ -33,7 +32,7 @@ pub(super) async fn run(
     monitor: Monitor,
     controls: Controls,
 ) -> Result<ExitCode, String> {
-    let signalled = stop_signal().map_err(|why| format!("signals cannot be handled: {why}"))?;
+    let signalled = stop_signal()?;
     let mut terminal = Terminal::enter().map_err(terminal_failed)?;
     let events = read_events().map_err(terminal_failed)?;
     let (sender, samples) = mpsc::channel(1);
@@ -124,19 +123,6 @@ fn read_events() -> io::Result<mpsc::Receiver<io::Result<Event>>> {
         move || while sender.blocking_send(event::read()).is_ok() {},
     )?;
     Ok(events)
-}
-
-/// Installs the handlers at once. The future returns the exit code that shells use for the signal.
-fn stop_signal() -> io::Result<impl Future<Output = ExitCode>> {
-    let mut waits = Vec::new();
-    for number in [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGQUIT] {
-        let mut handler = signal(SignalKind::from_raw(number))?;
-        waits.push(Box::pin(async move {
-            handler.recv().await;
-            u8::try_from(128 + number).map_or(ExitCode::FAILURE, ExitCode::from)
-        }));
-    }
-    Ok(async { select_all(waits).await.0 })
 }
 
 fn terminal_failed(why: io::Error) -> String {
