@@ -174,6 +174,7 @@ const PURE_MODULES: &[&str] = &[
     "replica/partition/isr.rs",
     "replica/partition/leadership.rs",
     "replica/partition/withdrawal.rs",
+    "tools/balance/planner",
 ];
 const IMPURE_WORDS: &[&str] = &["tokio::", ".await"];
 

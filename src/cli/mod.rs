@@ -64,6 +64,10 @@ enum Command {
     Top(tools::top::TopArgs),
     /// Compute traffic and storage from a load, or from what a running cluster receives.
     Capacity(Box<tools::capacity::CapacityArgs>),
+    /// Even out replicas, leaders and bytes, empty brokers, or change the replication factor.
+    ///
+    /// The command prints a plan. Without --execute it changes nothing.
+    Balance(Box<tools::balance::BalanceArgs>),
     /// Print the reference of all options as Markdown.
     Options,
     /// Print the list of all metrics as Markdown.
@@ -82,6 +86,7 @@ pub(crate) fn run() -> ExitCode {
         Some(Command::Quorum(command)) => return repair_quorum(command),
         Some(Command::Top(args)) => return tools::top::run(&args),
         Some(Command::Capacity(args)) => return tools::capacity::run(&args),
+        Some(Command::Balance(args)) => return tools::balance::run(&args),
         Some(Command::Options) => return print_page(&options_as_markdown()),
         Some(Command::Metrics) => return print_page(&metrics_as_markdown()),
         Some(Command::Tool(words)) => return run_tool(&words),

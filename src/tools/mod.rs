@@ -18,6 +18,7 @@
 //! - The other modules have one tool each.
 
 mod acls;
+pub(crate) mod balance;
 mod broker_api_versions;
 pub(crate) mod capacity;
 mod columns;

@@ -39,6 +39,18 @@ pub(super) fn groups(text: &str) -> Result<f64, String> {
 
 /// Parses the size of a record in bytes: `1000`, `1KB` or `1KiB`.
 pub(super) fn size(text: &str) -> Result<f64, String> {
+    // The length of a record has 31 bits.
+    in_range(byte_count(text)?, f64::from(i32::MAX), units::bytes)
+}
+
+/// Parses bytes a second: `50MB`, `50MB/s` or `1GiB`.
+pub(super) fn byte_rate(text: &str) -> Result<f64, String> {
+    let text = text.trim();
+    let rate = byte_count(text.strip_suffix("/s").unwrap_or(text))?;
+    in_range(rate, 1e15, units::bytes).map(f64::ceil)
+}
+
+fn byte_count(text: &str) -> Result<f64, String> {
     let (value, unit) = number_and_unit(text)?;
     if matches!(unit, "Kb" | "Mb" | "Gb") {
         return Err(format!("{unit} may mean bits or bytes; write KB, MB or GB"));
@@ -60,8 +72,7 @@ pub(super) fn size(text: &str) -> Result<f64, String> {
         }
         _ => return Err(unknown_unit("B, KB, KiB, MB or MiB")),
     };
-    // The length of a record has 31 bits.
-    in_range(value * factor, f64::from(i32::MAX), units::bytes)
+    Ok(value * factor)
 }
 
 /// Parses a compression ratio, raw to compressed: `2:1`, `2x` or `2`.
@@ -198,18 +209,19 @@ mod tests {
 
     type Parser = fn(&str) -> Result<f64, String>;
 
-    const PARSERS: [Parser; 8] = [
-        rate, records, replicas, groups, size, ratio, retention, share,
+    const PARSERS: [Parser; 9] = [
+        rate, records, replicas, groups, size, byte_rate, ratio, retention, share,
     ];
 
     #[test]
     fn values_are_accepted_as_they_are_typed() {
-        let cases: [(Parser, &[&str], f64); 10] = [
+        let cases: [(Parser, &[&str], f64); 11] = [
             (rate, &["20000", "20,000", "20_000", "20k", "20 K/s"], 2e4),
             (records, &["36M", "36 million", "36,000,000"], 36e6),
             (groups, &["0"], 0.0),
             (size, &["1000", "1,000 bytes", "1KB", "1kb"], 1000.0),
             (size, &["1KiB"], 1024.0),
+            (byte_rate, &["5GB", "5,000 MB/s", "5000000000"], 5e9),
             (ratio, &["2:1", "2", "2x", "4:2", "2 : 1"], 2.0),
             (ratio, &["0.5:1"], 0.5),
             (retention, &["7d", "168h", "1w", "604800000ms"], 604_800.0),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
+use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
@@ -76,9 +77,14 @@ impl LayoutReader {
         }
         let registered = registered_brokers(connection).await?;
         let partitions = sample.topics.values().flat_map(|it| it.partitions.values());
-        for id in partitions.flat_map(|it| &it.replicas).chain(&registered) {
+        let registered_ids = registered.iter().map(|it| &it.broker_id.0);
+        for id in partitions.flat_map(|it| &it.replicas).chain(registered_ids) {
             sample.brokers.insert(*id, BrokerState::Missing);
         }
+        let live = metadata.brokers.iter().map(|it| (it.node_id, &it.rack));
+        let racks = live.chain(registered.iter().map(|it| (it.broker_id, &it.rack)));
+        let racks = racks.filter_map(|(id, rack)| Some((id.0, rack.as_ref()?.to_string())));
+        sample.racks = racks.collect();
         self.add_configs(connection, &mut sample).await?;
         let addresses = metadata.brokers.iter().map(|broker| {
             let port = u16::try_from(broker.port).unwrap_or_default();
@@ -126,14 +132,15 @@ impl LayoutReader {
     }
 }
 
-/// The ids of all brokers including the fenced ones, if the cluster can list these.
-async fn registered_brokers(connection: &mut Connection) -> Result<Vec<i32>, ClientError> {
+/// All brokers including the fenced ones, if the cluster can list these.
+async fn registered_brokers(
+    connection: &mut Connection,
+) -> Result<Vec<DescribeClusterBroker>, ClientError> {
     if connection.version_of::<DescribeClusterRequest>() < Some(WITH_FENCED_BROKERS) {
         return Ok(Vec::new());
     }
     let request = DescribeClusterRequest::default().with_include_fenced_brokers(true);
-    let brokers = connection.call(&request).await?.brokers;
-    Ok(brokers.iter().map(|it| it.broker_id.0).collect())
+    Ok(connection.call(&request).await?.brokers)
 }
 
 fn ids(brokers: &[BrokerId]) -> Vec<i32> {
@@ -185,6 +192,7 @@ impl Query for ReassignmentsQuery {
 
 pub(super) fn add_reassignments(sample: &mut Sample, listed: &ListPartitionReassignmentsResponse) {
     if listed.error_code != 0 {
+        sample.lacks_reassignments = true;
         sample
             .gaps
             .add_error(Subject::Reassignments, listed.error_code, "the controller");
@@ -192,6 +200,7 @@ pub(super) fn add_reassignments(sample: &mut Sample, listed: &ListPartitionReass
     for topic in &listed.topics {
         for moving in &topic.partitions {
             if let Some(partition) = sample.partition_mut(&topic.name, moving.partition_index) {
+                partition.replicas = ids(&moving.replicas);
                 partition.adding = ids(&moving.adding_replicas);
                 partition.removing = ids(&moving.removing_replicas);
             }

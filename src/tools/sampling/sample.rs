@@ -12,7 +12,11 @@ use super::gaps::Gaps;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sample {
     pub(crate) brokers: BTreeMap<i32, BrokerState>,
+    /// The rack of each registered broker that has one.
+    pub(crate) racks: BTreeMap<i32, String>,
     pub(crate) topics: BTreeMap<String, Topic>,
+    /// Whether the controller has not listed the reassignments.
+    pub(crate) lacks_reassignments: bool,
     pub(crate) groups: BTreeMap<String, Group>,
     /// Whether a coordinator has not listed its groups.
     pub(crate) lacks_groups: bool,

@@ -13,7 +13,7 @@ use super::layout::{LayoutReader, ReassignmentsQuery, add_reassignments};
 use super::link::{Address, Connector, Link};
 use super::logs::{Logs, LogsQuery};
 use super::sample::{BrokerState, Sample};
-use crate::client::{ClientError, Connection};
+use crate::client::{ClientError, ClusterOptions, Connection};
 
 /// How to reach a cluster.
 pub(crate) struct Access<'a> {
@@ -23,6 +23,18 @@ pub(crate) struct Access<'a> {
     pub(crate) client_id: &'a str,
     /// The limit for one request, unless the file has `request.timeout.ms`.
     pub(crate) timeout: Duration,
+}
+
+impl Access<'_> {
+    /// Reads and checks the properties of the client.
+    pub(crate) fn options(&self) -> Result<ClusterOptions, String> {
+        let options = ClientProperties::read(self.command_config).and_then(|mut properties| {
+            let timeout_ms = self.timeout.as_millis().to_string();
+            properties.merge("request.timeout.ms", None, &timeout_ms);
+            properties.cluster_options(self.bootstrap_servers, self.client_id)
+        });
+        options.map_err(|why| format!("--command-config: {why}"))
+    }
 }
 
 pub(crate) struct Sampler {
@@ -46,12 +58,7 @@ struct BrokerLinks {
 impl Sampler {
     /// Checks the addresses and reads the properties, but does not connect yet.
     pub(crate) fn new(access: &Access<'_>) -> Result<Self, String> {
-        let options = ClientProperties::read(access.command_config).and_then(|mut properties| {
-            let timeout_ms = access.timeout.as_millis().to_string();
-            properties.merge("request.timeout.ms", None, &timeout_ms);
-            properties.cluster_options(access.bootstrap_servers, access.client_id)
-        });
-        let options = options.map_err(|why| format!("--command-config: {why}"))?;
+        let options = access.options()?;
         let bootstrap = options.bootstrap_addresses();
         let bootstrap = bootstrap.map_err(|why| format!("--bootstrap-server: {why}"))?;
         if bootstrap.is_empty() {
@@ -89,9 +96,12 @@ impl Sampler {
         }
         match reassignments {
             Ok(listed) => add_reassignments(&mut sample, &listed),
-            Err(_) => sample
-                .gaps
-                .add("reassignments unknown, no response", "the controller"),
+            Err(_) => {
+                sample.lacks_reassignments = true;
+                sample
+                    .gaps
+                    .add("reassignments unknown, no response", "the controller");
+            }
         }
         // The groups in an offline partition have no coordinator that could list them.
         let offsets_topic = sample.topics.get("__consumer_offsets");

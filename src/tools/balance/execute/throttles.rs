@@ -1,0 +1,242 @@
+//! Sets and removes Kafka's four throttle options, and leaves the throttles of other clients alone.
+//!
+//! Each rate and each entry of a list that this command writes has a leading zero: `050000000`,
+//! `07:4`. Brokers read the same numbers, and a later run recognizes what a killed one has left
+//! without any state outside the cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::super::super::units::short_bytes;
+use super::admin::{Admin, Failure, Owner};
+use super::task::{Key, Task};
+
+/// The options of a broker and of a topic, each for leaders and then for followers.
+const RATES: [&str; 2] = [
+    "leader.replication.throttled.rate",
+    "follower.replication.throttled.rate",
+];
+const LISTS: [&str; 2] = [
+    "leader.replication.throttled.replicas",
+    "follower.replication.throttled.replicas",
+];
+
+/// The partitions and brokers that this command has in the two lists of a topic.
+type Lists = [BTreeSet<(i32, i32)>; 2];
+
+#[derive(Default)]
+pub(super) struct Throttles {
+    /// The entries of each topic that has some, or may have.
+    lists: BTreeMap<String, Lists>,
+    /// The topics whose last change has an unknown outcome.
+    uncertain: BTreeSet<String>,
+    /// The brokers to which this run has sent a rate, and whether they have confirmed it.
+    rated: BTreeMap<i32, bool>,
+}
+
+impl Throttles {
+    /// Finds the entries that an earlier run has left.
+    pub(super) async fn take_over(admin: &mut Admin) -> Result<Self, Failure> {
+        let topics = admin.topic_names().await?;
+        let options = admin.options(Owner::Topics, &topics, LISTS).await?;
+        let lists = options.into_iter().map(|(topic, values)| {
+            (
+                topic,
+                values.map(|it| entries(it.as_deref()).filter_map(own_entry).collect()),
+            )
+        });
+        Ok(Self {
+            lists: lists
+                .filter(|(_, lists)| *lists != Lists::default())
+                .collect(),
+            ..Self::default()
+        })
+    }
+
+    /// Whether this command has throttled a partition.
+    pub(super) fn covers(&self, (topic, index): &Key) -> bool {
+        let mut entries = self.lists.get(topic).into_iter().flatten().flatten();
+        entries.any(|(partition, _)| partition == index)
+    }
+
+    /// Throttles the copies of these tasks, and lifts the throttles of the partitions that have
+    /// `finished`. Returns a note for each rate that another client has set.
+    pub(super) async fn apply(
+        &mut self,
+        admin: &mut Admin,
+        rate: f64,
+        tasks: &[&Task],
+        finished: &BTreeSet<Key>,
+    ) -> Result<Vec<String>, Failure> {
+        let mut wanted = self.lists_where(|key| !finished.contains(key));
+        let mut brokers = BTreeSet::new();
+        for task in tasks {
+            let (topic, index) = &task.key;
+            let lists = wanted.entry(topic.clone()).or_default();
+            for (list, ids) in lists.iter_mut().zip([&task.holders, &task.receivers]) {
+                list.extend(ids.iter().map(|id| (*index, *id)));
+                brokers.extend(ids);
+            }
+        }
+        self.write_lists(admin, wanted).await?;
+        let mut notes = Vec::new();
+        for id in brokers.intersection(&admin.live_brokers()) {
+            if self.rated.get(id) != Some(&true) {
+                self.rated.insert(*id, false);
+                notes.extend(write_rates(admin, *id, Some(rate), true).await?);
+                self.rated.insert(*id, true);
+            }
+        }
+        Ok(notes)
+    }
+
+    /// Removes all throttles but those of running reassignments. Returns a note for what stays.
+    pub(super) async fn release(&mut self, admin: &mut Admin) -> Result<Vec<String>, Failure> {
+        let running = admin.reassignments().await?;
+        self.write_lists(admin, self.lists_where(|key| running.contains_key(key)))
+            .await?;
+        if !self.lists.is_empty() {
+            return Ok(vec![
+                "The moves that are still running keep their throttles.".to_owned(),
+            ]);
+        }
+        // The request also renews the list of brokers.
+        admin.partitions(&[]).await?;
+        let live = admin.live_brokers();
+        for id in &live {
+            write_rates(admin, *id, None, self.rated.contains_key(id)).await?;
+            self.rated.remove(id);
+        }
+        let note = |id| {
+            format!(
+                "Broker {id} is down and keeps a rate that throttles no replica; the next --execute removes it."
+            )
+        };
+        Ok(self.rated.keys().map(note).collect())
+    }
+
+    /// The present entries of some partitions.
+    fn lists_where(&self, is_kept: impl Fn(&Key) -> bool) -> BTreeMap<String, Lists> {
+        let mut kept = self.lists.clone();
+        for (topic, lists) in &mut kept {
+            for list in lists {
+                list.retain(|(index, _)| is_kept(&(topic.clone(), *index)));
+            }
+        }
+        kept
+    }
+
+    /// Replaces the entries of this command. `wanted` has each topic of `self.lists`.
+    async fn write_lists(
+        &mut self,
+        admin: &mut Admin,
+        wanted: BTreeMap<String, Lists>,
+    ) -> Result<(), Failure> {
+        let changed = wanted
+            .iter()
+            .filter(|(topic, lists)| self.lists.get(*topic) != Some(lists));
+        self.uncertain
+            .extend(changed.map(|(topic, _)| topic.clone()));
+        self.lists = wanted;
+        if self.uncertain.is_empty() {
+            return Ok(());
+        }
+        let topics: Vec<String> = self.uncertain.iter().cloned().collect();
+        let present = admin.options(Owner::Topics, &topics, LISTS).await?;
+        let changes = present.into_iter().filter_map(|(topic, values)| {
+            let own = self.lists.get(&topic)?;
+            let values = [0, 1].map(|at| (LISTS[at], merge(values[at].as_deref(), &own[at])));
+            Some((topic, values.to_vec()))
+        });
+        admin.set_options(Owner::Topics, &changes.collect()).await?;
+        self.uncertain.clear();
+        self.lists.retain(|_, lists| *lists != Lists::default());
+        Ok(())
+    }
+}
+
+/// Sets or deletes the rates of a broker, except those of other clients, for which it returns notes.
+/// `includes_unset` covers a rate that was just set, and that the broker may not show yet.
+async fn write_rates(
+    admin: &mut Admin,
+    id: i32,
+    rate: Option<f64>,
+    includes_unset: bool,
+) -> Result<Vec<String>, Failure> {
+    let (owner, resource) = (Owner::Broker(id), id.to_string());
+    let mut present = admin
+        .options(owner, std::slice::from_ref(&resource), RATES)
+        .await?;
+    let (mut changes, mut notes) = (Vec::new(), Vec::new());
+    for (name, value) in RATES
+        .into_iter()
+        .zip(present.remove(&resource).unwrap_or_default())
+    {
+        match value {
+            Some(value) if !is_marked(&value) => {
+                let value = value
+                    .trim()
+                    .parse()
+                    .map(|it| format!(" of {}/s", short_bytes(it)));
+                let value = value.unwrap_or_default();
+                notes.push(format!(
+                    "Broker {id} keeps its own {name}{value}, which applies instead of --throttle."
+                ));
+            }
+            None if !includes_unset => {}
+            Some(_) | None => changes.push((name, rate.map(|rate| format!("0{rate:.0}")))),
+        }
+    }
+    admin
+        .set_options(owner, &[(resource, changes)].into())
+        .await?;
+    Ok(notes)
+}
+
+/// The value of a list with the entries of other clients and with `own`; `None` if it is empty.
+fn merge(present: Option<&str>, own: &BTreeSet<(i32, i32)>) -> Option<String> {
+    let foreign = entries(present).filter(|it| own_entry(it).is_none());
+    let mut list: Vec<String> = foreign.map(str::to_owned).collect();
+    // The wildcard covers all replicas, and is valid only alone.
+    if list != ["*"] {
+        list.extend(
+            own.iter()
+                .map(|(partition, broker)| format!("0{partition}:{broker}")),
+        );
+    }
+    (!list.is_empty()).then(|| list.join(","))
+}
+
+fn entries(list: Option<&str>) -> impl Iterator<Item = &str> {
+    let entries = list.unwrap_or_default().split(',').map(str::trim);
+    entries.filter(|it| !it.is_empty())
+}
+
+fn own_entry(entry: &str) -> Option<(i32, i32)> {
+    let (partition, broker) = entry.split_once(':').filter(|(it, _)| is_marked(it))?;
+    Some((partition.parse().ok()?, broker.parse().ok()?))
+}
+
+fn is_marked(number: &str) -> bool {
+    number.len() > 1 && number.starts_with('0')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_keeps_the_entries_of_other_clients() {
+        let (own, none) = ([(0, 4), (12, 1)].into(), BTreeSet::new());
+        let cases = [
+            (None, &own, Some("00:4,012:1")),
+            (Some("0:4,03:3"), &own, Some("0:4,00:4,012:1")),
+            (Some("0:4,00:4,10:2"), &none, Some("0:4,10:2")),
+            (Some("00:4"), &none, None),
+            (Some("*"), &own, Some("*")),
+            (Some("*"), &none, Some("*")),
+        ];
+        for (present, own, merged) in cases {
+            assert_eq!(merge(present, own).as_deref(), merged);
+        }
+    }
+}

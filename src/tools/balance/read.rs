@@ -1,0 +1,136 @@
+//! Reads the layout from samples of the cluster. A plan is never made from a partial view.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::super::columns::printable;
+use super::super::sampling::sample::{self, BrokerState, Sample};
+use super::super::sampling::sampler::Sampler;
+use super::model::{Broker, Layout, Partition, Topic, id_list, partition_name};
+use crate::os::clock;
+
+/// The number of samples within which a new topic or leader must have become known to its brokers.
+const ATTEMPTS: usize = 12;
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// The size up to which the sums of a broker cannot overflow: 8.8 TB.
+const PARTITION_BYTES_MAX: f64 = (1_u64 << 43) as f64;
+
+/// Reads the brokers and these topics, or all topics if the list is empty.
+pub(super) async fn read(sampler: &mut Sampler, topics: &[String]) -> Result<Layout, String> {
+    let mut sample = sampler.sample().await?;
+    let mut attempts = 0;
+    loop {
+        let later = sampler.sample().await?;
+        // A reassignment that ends within a sample leaves its old and its new replicas in it, as
+        // if the partition had a higher replication factor.
+        let layout = match has_same_replicas(&sample, &later) {
+            true => layout(&sample, topics),
+            false => Err("the replicas keep changing; is another reassignment running?".to_owned()),
+        };
+        attempts += 1;
+        if layout.is_ok() || attempts == ATTEMPTS {
+            return layout;
+        }
+        clock::sleep(PAUSE).await;
+        sample = later;
+    }
+}
+
+fn has_same_replicas(earlier: &Sample, later: &Sample) -> bool {
+    earlier.topics.iter().all(|(name, topic)| {
+        let later = later.topics.get(name);
+        let mut pairs =
+            (topic.partitions.values()).zip(later.iter().flat_map(|it| it.partitions.values()));
+        pairs.all(|(earlier, later)| earlier.replicas == later.replicas)
+    })
+}
+
+/// The layout in a sample, or the reason why the sample does not suffice for a plan.
+pub(super) fn layout(sample: &Sample, topics: &[String]) -> Result<Layout, String> {
+    let unknown = |what: String| {
+        let reasons = [what].into_iter().chain(sample.gaps.lines());
+        reasons.collect::<Vec<_>>().join("\n  ")
+    };
+    if let Some(name) = topics.iter().find(|it| !sample.topics.contains_key(*it)) {
+        return Err(unknown(format!(
+            "the cluster has no topic \"{}\"",
+            printable(name)
+        )));
+    }
+    if sample.lacks_reassignments {
+        return Err(unknown("the running reassignments are unknown".to_owned()));
+    }
+    let brokers = sample.brokers.keys().map(|id| (*id, broker(sample, *id)));
+    let mut layout = Layout {
+        brokers: brokers.collect(),
+        ..Layout::default()
+    };
+    let selected: BTreeSet<&String> = topics.iter().collect();
+    let is_selected = |name| selected.is_empty() || selected.contains(name);
+    for (name, topic) in sample.topics.iter().filter(|(name, _)| is_selected(*name)) {
+        let Some(config) = topic.config else {
+            return Err(unknown(format!(
+                "the options of the topic {} are unknown",
+                printable(name)
+            )));
+        };
+        for (index, sampled) in &topic.partitions {
+            let name = || partition_name(name, *index);
+            let Some(leader) = sampled.leader.filter(|_| !sampled.replicas.is_empty()) else {
+                let brokers = id_list(sampled.replicas.iter().copied());
+                return Err(format!(
+                    "{} is offline, so it cannot be copied; start its brokers ({brokers}), or \
+                     leave the topic out with --topics",
+                    name()
+                ));
+            };
+            let Some(size) = sampled.size else {
+                let mut what = format!("the size of {} on broker {leader} is unknown", name());
+                if let Some(BrokerState::Unreachable(why)) = sample.brokers.get(&leader) {
+                    what += &format!(": {why}");
+                }
+                return Err(unknown(what));
+            };
+            layout.partitions.push(Partition {
+                topic: layout.topics.len(),
+                index: *index,
+                leader,
+                ..replicas_and_bytes(sampled, size)
+            });
+        }
+        layout.topics.push(Topic {
+            name: name.clone(),
+            id: topic.id,
+            min_insync_replicas: config.min_insync_replicas,
+        });
+    }
+    Ok(layout)
+}
+
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "the size is a whole number, and limited"
+)]
+fn replicas_and_bytes(sampled: &sample::Partition, size: f64) -> Partition {
+    let replicas = sampled.replicas.iter().copied();
+    Partition {
+        replicas: replicas
+            .filter(|id| !sampled.removing.contains(id))
+            .collect(),
+        adding: sampled.adding.clone(),
+        removing: sampled.removing.clone(),
+        bytes: size.min(PARTITION_BYTES_MAX) as i64,
+        ..Partition::default()
+    }
+}
+
+fn broker(sample: &Sample, id: i32) -> Broker {
+    let disks = sample.disks.iter().filter(|disk| disk.broker == id);
+    let free = disks.map(|disk| disk.total_bytes * (1.0 - disk.occupancy));
+    Broker {
+        rack: sample.racks.get(&id).cloned(),
+        is_up: sample.brokers.get(&id) == Some(&BrokerState::Reachable),
+        free_bytes: free.reduce(|sum, bytes| sum + bytes),
+    }
+}
