@@ -136,11 +136,10 @@ impl<'a> RackList<'a> {
     }
 
     fn place_partition(&mut self, replicas: usize) -> Vec<NodeId> {
-        // With a single unfenced broker the epoch is never reset, because its broker list only
-        // restarts when the epoch changes.
-        if self.epoch == self.unfenced && self.unfenced > 1 {
+        // Unlike in Kafka, no epoch is used twice. A list that was last used in an earlier round with
+        // the same epoch would seem exhausted, and its brokers would be passed over.
+        if self.epoch > 0 && self.epoch.is_multiple_of(self.unfenced) && self.unfenced > 1 {
             self.shuffle();
-            self.epoch = 0;
         }
         if self.offset == self.racks.len() {
             self.offset = 0;
@@ -235,6 +234,61 @@ mod tests {
         }
         assert_eq!(leads.len(), 8);
         assert!(!leads.contains_key(&NodeId(4)));
+    }
+
+    /// Calls `check` with the brokers and the new partitions of many clusters. These have uneven
+    /// racks, fenced brokers and brokers without a rack.
+    fn for_random_clusters(check: impl Fn(&[UsableBroker<'_>], &[Vec<NodeId>]) -> bool) {
+        const RACKS: [Option<&str>; 5] = [Some("a"), Some("b"), None, Some("c"), Some("d")];
+        for seed in 0..3000 {
+            let rng = RefCell::new(TestRng(seed));
+            let below = |bound| rng.borrow_mut().next_u64() % bound;
+            let index = |len| random_index(len, &below);
+            let (racks, count, fenced_of_4) = (1 + index(5), 1 + index(12), index(3));
+            let new_broker = |id| {
+                let is_fenced = id > 0 && index(4) < fenced_of_4;
+                broker(id, RACKS[index(racks).min(index(racks))], is_fenced)
+            };
+            let brokers: Vec<_> = (0..).take(count).map(new_broker).collect();
+            let factor = i16::try_from(1 + index(count.min(6))).unwrap();
+            let placed = place_replicas(&brokers, 1 + index(60), factor, &below).unwrap();
+            assert!(
+                check(&brokers, &placed),
+                "seed {seed}: {brokers:?} {placed:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn no_rack_has_two_replicas_more_than_a_rack_with_an_unused_broker() {
+        for_random_clusters(|brokers, placed| {
+            placed.iter().all(|replicas| {
+                let (used, unused): (Vec<_>, Vec<_>) =
+                    brokers.iter().partition(|it| replicas.contains(&it.id));
+                let in_rack_of =
+                    |one: &&UsableBroker<'_>| used.iter().filter(|it| it.rack == one.rack).count();
+                let most = used.iter().map(in_rack_of).max().unwrap();
+                used.len() == replicas.len() && unused.iter().all(|it| in_rack_of(it) + 1 >= most)
+            })
+        });
+    }
+
+    #[test]
+    fn a_fenced_broker_never_leads_and_is_the_last_choice_in_its_rack() {
+        for_random_clusters(|brokers, placed| {
+            placed.iter().all(|replicas| {
+                let is_used = |it: &UsableBroker<'_>| replicas.contains(&it.id);
+                brokers
+                    .iter()
+                    .filter(|it| it.fenced && is_used(it))
+                    .all(|fenced| {
+                        let mut others = brokers
+                            .iter()
+                            .filter(|it| it.rack == fenced.rack && !it.fenced);
+                        fenced.id != replicas[0] && others.all(is_used)
+                    })
+            })
+        });
     }
 
     #[test]
