@@ -172,7 +172,9 @@ const PURE_MODULES: &[&str] = &[
     "replica/replication/fetch_state.rs",
     "replica/partition/follower_progress.rs",
     "replica/partition/isr.rs",
+    "replica/partition/leader_contact.rs",
     "replica/partition/leadership.rs",
+    "replica/partition/selector.rs",
     "replica/partition/withdrawal.rs",
     "tools/balance/planner",
 ];

@@ -103,7 +103,6 @@ pub(crate) enum Flag {
     Inert,
     /// The option concerns the Java virtual machine or names a Java class.
     Java,
-    FollowerReads,
     Kerberos,
     Assertions,
     Share,
@@ -118,7 +117,6 @@ impl Flag {
             Self::Internal | Self::Own => None,
             Self::Inert => Some("the implementation does not need it"),
             Self::Java => Some("there is no Java virtual machine"),
-            Self::FollowerReads => Some("this release does not direct consumers to followers"),
             Self::Kerberos => Some("Kerberos is not supported"),
             Self::Assertions => Some("this release does not request tokens with JWT assertions"),
             Self::Share => Some("this release does not support share groups"),

@@ -17,6 +17,7 @@
 //! - [`client_metrics`]: the options of a subscription to client metrics
 //! - [`quota`]: the tables of quotas
 //! - [`broker`]: values that follow from several options of a broker
+//! - [`replica_selector`]: the classes that choose the replica for a consumer
 //! - [`roles`]: the roles of a node and its place in the cluster
 //! - [`consistency`]: conditions among several options, without which a node does not start
 //! - [`listeners`]: the addresses of listeners and their security protocols
@@ -64,6 +65,7 @@ mod origin_test;
 pub(crate) mod properties;
 pub(crate) mod quota;
 pub(crate) mod raw_options;
+mod replica_selector;
 pub(crate) mod roles;
 pub(crate) mod sasl;
 pub(crate) mod spelling;

@@ -54,6 +54,7 @@ impl Node {
         let http = start_http_server(&config, &view).await?;
         security_hints::warn_of_ineffective_options(&config);
         let authorizer = authorization::new_authorizer(&config)?;
+        config.check_replica_selector().map_err(Fault::Option)?;
         let id = NodeId(config.node_id);
         let plan = preflight::check(&config)?;
         let tls = TlsListeners::load(&config).and_then(|tls| {

@@ -157,8 +157,9 @@ macro_rules! log_keys {
     "replica.socket.timeout.ms" replica_socket_timeout_ms: i32 = "30000", Any, ReadOnly;
     /// The size of the receive buffer of a follower's connection.
     "replica.socket.receive.buffer.bytes": i32 = "65536", Any, ReadOnly, Inert;
-    /// The class that chooses the replica from which a consumer reads.
-    "replica.selector.class": Option<String> = Null, Any, ReadOnly, FollowerReads;
+    /// With `org.apache.kafka.common.replica.RackAwareReplicaSelector`, consumers read from a replica
+    /// in their `client.rack`. Otherwise they read from the leader.
+    "replica.selector.class" replica_selector_class: Option<String> = Null, Any, ReadOnly;
     /// The number of replicas that are moved between directories at once.
     "num.replica.alter.log.dirs.threads"
         num_replica_alter_log_dirs_threads: Option<i32> = Null, Any, ReadOnly;

@@ -108,6 +108,15 @@ impl FollowerProgress {
         }
     }
 
+    pub(super) fn caught_up_at(&self) -> Option<Instant> {
+        self.caught_up_at
+    }
+
+    pub(super) fn has_fetched_within(&self, span: Duration, now: Instant) -> bool {
+        self.last_fetch
+            .is_some_and(|(at, _)| now.saturating_duration_since(at) <= span)
+    }
+
     pub(super) fn is_lagging(&self) -> bool {
         self.caught_up_at.is_none()
     }

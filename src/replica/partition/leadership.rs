@@ -16,6 +16,8 @@ use std::time::Instant;
 
 use super::follower_progress::{FollowerFetch, FollowerProgress};
 use super::isr::{IsrLimits, LeaderAndIsr};
+use super::leader_contact::{LeaderContact, Referral};
+use super::selector;
 use crate::base::{LeaderEpoch, NodeId};
 use crate::metadata::image::brokers::Brokers;
 use crate::metadata::record::NO_LEADER;
@@ -29,6 +31,8 @@ pub(in crate::replica) struct Leadership {
     state: Arc<LeaderAndIsr>,
     high_watermark: i64,
     role: Role,
+    /// The number of truncations that have begun.
+    truncations: u64,
 }
 
 #[derive(Debug)]
@@ -37,6 +41,7 @@ enum Role {
     Following {
         /// Whether this node was the leader before the current one.
         is_predecessor: bool,
+        contact: LeaderContact,
     },
     Leading(Leading),
 }
@@ -65,6 +70,8 @@ pub(in crate::replica) struct LogEnd {
 pub(in crate::replica) struct Effects {
     pub(super) high_watermark_moved: bool,
     pub(super) low_watermark_may_have_moved: bool,
+    /// Whether a follower has begun to serve consumers.
+    pub(super) log_verified: bool,
     /// Whether a new proposal has to be sent to the controller.
     pub(super) proposed: bool,
 }
@@ -77,6 +84,7 @@ impl Leadership {
             state: Arc::new(LeaderAndIsr::unknown()),
             high_watermark,
             role: Role::Idle,
+            truncations: 0,
         }
     }
 
@@ -95,7 +103,7 @@ impl Leadership {
     /// Whether a client that takes this node for the leader probably has newer metadata. The clients
     /// of a former leader have older metadata instead.
     pub(super) fn may_have_been_elected(&self) -> bool {
-        matches!(self.role, Role::Following { is_predecessor } if !is_predecessor)
+        matches!(self.role, Role::Following { is_predecessor, .. } if !is_predecessor)
             && self.state.isr.contains(&self.local_node)
     }
 
@@ -139,6 +147,34 @@ impl Leadership {
         self.leading()?.follower(id).map(|it| it.log_end_offset)
     }
 
+    /// The follower among `nearby` that should serve a consumer; `None` unless this node leads.
+    pub(super) fn preferred_read_replica(
+        &self,
+        nearby: &[NodeId],
+        offset: i64,
+        now: Instant,
+    ) -> Option<NodeId> {
+        selector::select(&self.leading()?.followers, &self.state, nearby, offset, now)
+    }
+
+    /// Returns `None` if this replica serves a consumer, for which it may have no records yet.
+    pub(super) fn referral(&self, has_records: bool, now: Instant) -> Option<Referral> {
+        match &self.role {
+            Role::Leading(_) => None,
+            Role::Following { contact, .. } => {
+                contact.referral(self.local_node, &self.state, has_records, now)
+            }
+            Role::Idle => Some(Referral {
+                leader: None,
+                is_immediate: true,
+            }),
+        }
+    }
+
+    pub(super) fn truncations(&self) -> u64 {
+        self.truncations
+    }
+
     fn leading(&self) -> Option<&Leading> {
         match &self.role {
             Role::Leading(leading) => Some(leading),
@@ -168,7 +204,10 @@ impl Leadership {
         } else if new.leader != self.local_node {
             if is_new_epoch {
                 let is_predecessor = self.leading().is_some();
-                self.role = Role::Following { is_predecessor };
+                self.role = Role::Following {
+                    is_predecessor,
+                    contact: LeaderContact::new(now),
+                };
             }
         } else if is_new_epoch {
             self.role = Role::Leading(Leading {
@@ -297,10 +336,41 @@ impl Leadership {
         epoch: LeaderEpoch,
         end: LogEnd,
     ) -> Effects {
+        let Some(contact) = self.contact_in(epoch) else {
+            return Effects::default();
+        };
         let committed = high_watermark.min(end.offset);
-        match self.is_following(epoch) {
-            true => self.set_high_watermark(self.high_watermark.max(committed)),
-            false => Effects::default(),
+        Effects {
+            log_verified: !std::mem::replace(&mut contact.is_log_verified, true),
+            ..self.set_high_watermark(self.high_watermark.max(committed))
+        }
+    }
+
+    /// Handles a successful fetch from the leader in `epoch`, with or without records.
+    pub(in crate::replica) fn leader_responded(
+        &mut self,
+        epoch: LeaderEpoch,
+        now: Instant,
+    ) -> Effects {
+        if let Some(contact) = self.contact_in(epoch) {
+            contact.fetched_at = now;
+        }
+        Effects::default()
+    }
+
+    /// Keeps consumers away from a log that is about to be truncated.
+    pub(in crate::replica) fn truncating(&mut self) -> Effects {
+        self.truncations += 1;
+        if let Some(contact) = self.contact_in(self.state.leader_epoch) {
+            contact.is_log_verified = false;
+        }
+        Effects::default()
+    }
+
+    fn contact_in(&mut self, epoch: LeaderEpoch) -> Option<&mut LeaderContact> {
+        match &mut self.role {
+            Role::Following { contact, .. } if self.state.leader_epoch == epoch => Some(contact),
+            Role::Following { .. } | Role::Leading(_) | Role::Idle => None,
         }
     }
 

@@ -363,3 +363,90 @@ fn only_a_member_of_the_isr_that_did_not_just_lead_expects_its_election() {
     it.applies(it.next_state(&[2, 3]));
     assert!(!it.leadership.may_have_been_elected());
 }
+
+impl Story {
+    fn preferred(&self, nearby: &[i32], offset: i64) -> Option<i32> {
+        let chosen = self
+            .leadership
+            .preferred_read_replica(&nodes(nearby), offset, self.now);
+        chosen.map(|id| id.0)
+    }
+
+    /// Whether a consumer with and without records to read is referred at once, later, or not at all.
+    fn referrals(&self) -> [Option<bool>; 2] {
+        [true, false].map(|has_records| {
+            let referral = self.leadership.referral(has_records, self.now);
+            referral.map(|it| it.is_immediate)
+        })
+    }
+}
+
+#[test]
+fn a_consumer_is_directed_to_a_nearby_follower_in_sync_that_has_its_offset() {
+    let mut story = story(&[1, 2]);
+    story.appends(10);
+    assert_eq!(story.preferred(&[2], 0), None);
+    assert!(story.accepts(FollowerFetch {
+        log_start_offset: 3,
+        ..story.fetch(2, 8)
+    }));
+    story.fetches(3, 5);
+    let for_offsets = [2, 3, 8, 9].map(|offset| story.preferred(&[2], offset));
+    assert_eq!(for_offsets, [None, Some(2), Some(2), None]);
+    assert_eq!(story.preferred(&[3, 4], 4), None);
+}
+
+#[test]
+fn the_preferred_follower_has_the_longest_log_then_the_latest_fetch_then_the_highest_id() {
+    let mut story = story(&[1, 2, 3]);
+    story.appends(10);
+    story.fetches(2, 9);
+    story.fetches(3, 8);
+    assert_eq!(story.preferred(&[2, 3], 0), Some(2));
+    story.fetches(3, 10);
+    story.fetches(2, 10);
+    assert_eq!(story.preferred(&[2, 3], 0), Some(3));
+    story.sleeps(1);
+    story.fetches(2, 10);
+    assert_eq!(story.preferred(&[2, 3], 0), Some(2));
+}
+
+#[test]
+fn a_silent_follower_of_an_idle_partition_stays_in_sync_but_gets_no_consumers() {
+    let mut story = story(&[1, 2]);
+    story.fetches(2, 0);
+    story.sleeps(15);
+    assert_eq!(story.preferred(&[2], 0), Some(2));
+    story.sleeps(1);
+    assert_eq!((story.preferred(&[2], 0), story.proposed()), (None, vec![]));
+}
+
+#[test]
+fn a_follower_serves_consumers_only_with_a_log_that_the_leader_has_accepted() {
+    let mut story = story(&[1, 2, 3]);
+    story.elects(2, &[1, 2, 3]);
+    story.leader_commits(0, 0);
+    assert_eq!(story.referrals(), [Some(false); 2]);
+    story.leader_commits(0, 1);
+    assert_eq!(story.referrals(), [None; 2]);
+    let _ = story.leadership.truncating();
+    assert_eq!(story.referrals(), [Some(false); 2]);
+    story.leader_commits(0, 1);
+    story.elects(-1, &[]);
+    assert_eq!(story.referrals(), [Some(true); 2]);
+}
+
+#[test]
+fn a_follower_that_is_cut_off_or_out_of_sync_serves_only_the_records_that_it_has() {
+    let mut story = story(&[1, 2, 3]);
+    story.elects(2, &[1, 2, 3]);
+    story.leader_commits(0, 1);
+    story.sleeps(30);
+    assert_eq!(story.referrals(), [None; 2]);
+    story.sleeps(1);
+    assert_eq!(story.referrals(), [None, Some(false)]);
+    let _ = story.leadership.leader_responded(LeaderEpoch(1), story.now);
+    assert_eq!(story.referrals(), [None; 2]);
+    story.applies(story.next_state(&[2, 3]));
+    assert_eq!(story.referrals(), [None, Some(true)]);
+}

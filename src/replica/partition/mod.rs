@@ -5,6 +5,9 @@
 //! - `isr`: the leader and the in-sync replicas.
 //! - `leadership`: decides the role, the high watermark and changes of the ISR.
 //! - `follower_progress`: how far a follower has copied the log.
+//! - `selector`: the leader's choice of a follower for a consumer.
+//! - `leader_contact`: decides whether a follower serves a consumer.
+//! - `follower_reads`: applies these two decisions to a fetch.
 //! - `withdrawal`: decides when a replica that cannot write leaves the ISR.
 //! - `wait_list`: wakes requests that wait for a change of the partition.
 //! - `commit`: waits until records are committed.
@@ -19,7 +22,9 @@ mod compaction_lock;
 pub(super) mod config;
 pub(crate) mod durability;
 pub(crate) mod follower_progress;
+mod follower_reads;
 pub(crate) mod isr;
+pub(crate) mod leader_contact;
 pub(super) mod leadership;
 #[expect(
     clippy::module_inception,
@@ -28,6 +33,7 @@ pub(super) mod leadership;
 mod partition;
 pub(super) mod replica_move;
 mod scheduling;
+mod selector;
 mod verify;
 pub(crate) mod wait_list;
 mod withdrawal;

@@ -112,7 +112,7 @@ pub(in crate::replica) struct Durability {
 pub(crate) struct Partition {
     pub(crate) name: TopicPartition,
     pub(crate) topic_id: TopicId,
-    local_node: NodeId,
+    pub(crate) local_node: NodeId,
     dir: RwLock<Arc<LogDir>>,
     /// The log directory that the metadata names for this replica.
     assigned_dir: Mutex<Option<DirectoryId>>,
@@ -356,7 +356,10 @@ impl Partition {
             // Only the checkpoint distinguishes a removed log from one that never had records.
             self.background.request_high_watermark_checkpoint();
         }
-        if effects.high_watermark_moved || effects.low_watermark_may_have_moved {
+        if effects.high_watermark_moved
+            || effects.low_watermark_may_have_moved
+            || effects.log_verified
+        {
             self.waiters.wake_all();
         }
         if effects.high_watermark_moved {

@@ -77,6 +77,7 @@ pub(super) struct Fetcher {
     /// Since when the connection has served no partition.
     refused_since: Option<Instant>,
     denial: NodeDenialLog,
+    contact_recorded_at: Option<Instant>,
 }
 
 struct Followed {
@@ -115,6 +116,7 @@ impl Fetcher {
             backoff: BACKOFF,
             refused_since: None,
             denial: NodeDenialLog::default(),
+            contact_recorded_at: None,
         }
     }
 
@@ -136,6 +138,7 @@ impl Fetcher {
                 let is_refusal = results.values().any(|it| matches!(it, Fetched::Refused(_)));
                 self.apply_results(results).await;
                 self.reconnect_if_refused(is_refusal);
+                self.record_contact();
             }
         }
     }
@@ -150,6 +153,27 @@ impl Fetcher {
         if now - *self.refused_since.get_or_insert(now) >= RECONNECT_AFTER_REFUSALS {
             (self.connection, self.refused_since) = (None, None);
             self.session.reset();
+        }
+    }
+
+    /// Stores in the partitions that their leader serves them, which decides about reads of consumers.
+    /// Responses omit idle partitions, and a visit to all of them is too costly for every response.
+    fn record_contact(&mut self) {
+        let (now, interval) = (clock::now(), self.config.contact_interval);
+        if self
+            .contact_recorded_at
+            .is_some_and(|at| now - at < interval)
+        {
+            return;
+        }
+        self.contact_recorded_at = Some(now);
+        for followed in self.partitions.values() {
+            if matches!(followed.state, FetchState::Fetching) {
+                let epoch = followed.position.leader_epoch;
+                followed
+                    .partition
+                    .handle_event(|it, _| it.leader_responded(epoch, now));
+            }
         }
     }
 
@@ -346,6 +370,8 @@ impl Fetcher {
         let (partition, position) = (followed.partition.clone(), followed.position);
         let truncated = run_blocking(move || manager.truncate(&partition, &position, truncation));
         let truncated = truncated.await;
+        // The session counts the high watermark of a diverging response as sent.
+        self.session.reset();
         self.record_result(key, truncated);
     }
 

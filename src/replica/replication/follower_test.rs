@@ -15,6 +15,7 @@ use crate::os::sim_disk::{self, Failure};
 use crate::protocol::follower_fetch::{FetchedRecords, FollowerPosition};
 use crate::replica::dirs::moves_test::{ME, TOPIC, TestNode, batches};
 use crate::replica::fault::FollowerFault;
+use crate::replica::partition::FetchIsolation;
 
 const OTHER: NodeId = NodeId(2);
 
@@ -101,6 +102,21 @@ async fn responses_of_a_replaced_leader_change_nothing() {
     elect(&node, OTHER);
     assert_eq!(partition.follower_position(old.leader_epoch), None);
     assert_eq!(position(&node).last_epoch, Some(LeaderEpoch(0)));
+}
+
+#[tokio::test]
+async fn a_truncation_ends_the_reads_of_consumers_until_the_next_fetch() {
+    let dir = TempDir::new();
+    let node = former_leader(dir.path());
+    let partition = node.partition();
+    let admit = || partition.admit_consumer(0, FetchIsolation::HighWatermark);
+    store(&node, response(9, 1)).await.unwrap();
+    let read = admit().unwrap();
+    assert!(!partition.was_truncated_during(read));
+    truncate(&node, 3).unwrap();
+    assert_eq!(admit().unwrap_err().leader, Some(OTHER));
+    store(&node, response(3, 1)).await.unwrap();
+    assert!(admit().is_ok() && partition.was_truncated_during(read));
 }
 
 #[tokio::test]

@@ -33,6 +33,7 @@ impl ReplicaManager {
         let current_move = partition.current_move.lock();
         let mut log = partition.log.lock();
         partition.check_position(&log, position)?;
+        partition.handle_event(|it, _| it.truncating());
         // The copy stays locked, because it reads the log without the lock of the log.
         let future_log = current_move.as_ref().map(|it| &it.future_log);
         let mut copy = future_log.map(|it| (&it.dir, it.log.lock()));

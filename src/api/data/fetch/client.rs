@@ -2,7 +2,7 @@
 
 use kafka_protocol::messages::FetchRequest;
 
-use super::version::carries_replica_state;
+use super::version::{carries_replica_state, may_read_from_followers};
 use crate::base::NodeId;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::replica::partition::FetchIsolation;
@@ -15,8 +15,13 @@ const DEBUGGING_REPLICA_ID: i32 = -2;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FetchClient {
     Consumer(FetchIsolation),
+    /// A consumer whose version of Fetch is served only by the leader.
+    OldConsumer(FetchIsolation),
     DebuggingConsumer(FetchIsolation),
-    Follower { id: NodeId, broker_epoch: i64 },
+    Follower {
+        id: NodeId,
+        broker_epoch: i64,
+    },
 }
 
 impl FetchClient {
@@ -34,7 +39,8 @@ impl FetchClient {
         };
         Ok(match id {
             DEBUGGING_REPLICA_ID => Self::DebuggingConsumer(isolation),
-            id if id <= CONSUMER_REPLICA_ID => Self::Consumer(isolation),
+            ..=CONSUMER_REPLICA_ID if may_read_from_followers(version) => Self::Consumer(isolation),
+            ..=CONSUMER_REPLICA_ID => Self::OldConsumer(isolation),
             id => Self::Follower {
                 id: NodeId(id),
                 broker_epoch: request.replica_state.replica_epoch,
@@ -45,7 +51,9 @@ impl FetchClient {
     /// The offset up to which this client may read.
     pub(super) fn isolation(self) -> FetchIsolation {
         match self {
-            Self::Consumer(isolation) | Self::DebuggingConsumer(isolation) => isolation,
+            Self::Consumer(isolation)
+            | Self::OldConsumer(isolation)
+            | Self::DebuggingConsumer(isolation) => isolation,
             Self::Follower { .. } => FetchIsolation::LogEnd,
         }
     }

@@ -4,6 +4,8 @@
 //!   with records returns at least one whole batch. Records are sent as slices of log files, which
 //!   end at the offset up to which the client may read.
 //! - The fetch offsets of a follower acknowledge the records below them, before its request waits.
+//! - With a replica selector, the leader directs consumers to a follower in their rack, and sends
+//!   each new high watermark to followers at once. Followers serve consumers from version 11 on.
 //! - Partitions are in the order of the request or of the fetch session; refused ones come last.
 //! - The response to a client that is over its quota has no partitions, and keeps its session.
 //! - v5 log start offset · v7 sessions (KIP-227) · v9 leader epochs (KIP-320) · v11 racks (KIP-392)
@@ -15,11 +17,13 @@
 //! - `version`: what each version carries.
 //! - `client`: consumers and followers.
 //! - `partitions`: the requested partitions, and the limits of the response.
+//! - `rack`: the brokers that are near a consumer.
 //! - `read`: reads them.
 //! - `response`: builds the response.
 
 mod client;
 mod partitions;
+mod rack;
 mod read;
 mod response;
 mod version;
@@ -33,6 +37,7 @@ use tokio::sync::Notify;
 
 use self::client::FetchClient;
 use self::partitions::{FetchLimits, ResolvedPartition};
+use self::rack::ClientRack;
 use self::read::PartitionResult;
 use self::response::error_response;
 use self::version::carries_topic_ids;
@@ -68,6 +73,9 @@ impl Refuse for FetchRequest {
 struct PendingFetch {
     ctx: RequestContext,
     client: FetchClient,
+    rack: ClientRack,
+    /// Whether the client is a follower whose consumers wait for its high watermark.
+    needs_high_watermarks: bool,
     limits: FetchLimits,
     max_wait_ms: i32,
     partitions: Vec<ResolvedPartition>,
@@ -105,7 +113,10 @@ pub(in crate::api) async fn fetch(
         .as_ref()
         .map_or(i32::MAX, |it| it.fetch_bytes_max());
     let limits = FetchLimits::from_request(&request, options.config.fetch_max_bytes.min(of_quota));
+    let selects = options.config.selects_replicas_by_rack();
     let fetch = PendingFetch {
+        rack: ClientRack::new(&ctx, &request.rack_id, selects && !client.is_follower()),
+        needs_high_watermarks: selects && client.is_follower(),
         partitions: partitions::resolve_partitions(&ctx, client, partitions),
         ctx,
         client,
@@ -113,7 +124,8 @@ pub(in crate::api) async fn fetch(
         max_wait_ms: request.max_wait_ms,
         session_use,
     };
-    let outcomes = read::read_partitions(&fetch.partitions, client, limits, Some(now)).await;
+    let outcomes =
+        read::read_partitions(&fetch.partitions, client, &fetch.rack, limits, Some(now)).await;
     if fetch.can_respond(&outcomes) {
         return Ok(Reply::Now(fetch.into_response(outcomes)));
     }
@@ -145,17 +157,20 @@ impl PendingFetch {
         let waker = Arc::new(Notify::new());
         let partitions = self.partitions.iter();
         let replicas = partitions.filter_map(|partition| partition.replica.as_ref().ok());
+        let for_commits = replicas.clone().filter(|_| self.needs_high_watermarks);
+        let for_commits = for_commits.map(|replica| replica.waiters().register(&waker));
         let waiting = replicas.map(|replica| match self.client.is_follower() {
             true => replica.log_end_waiters().register(&waker),
             false => replica.waiters().register(&waker),
         });
-        let _registrations: Vec<_> = waiting.collect();
+        let _registrations: Vec<_> = waiting.chain(for_commits).collect();
         let parked = self.session_use.parked_changes();
         let mut late = false;
         loop {
             // The waker is registered before this read, so that no append in between is missed.
             let outcomes =
-                read::read_partitions(&self.partitions, self.client, self.limits, None).await;
+                read::read_partitions(&self.partitions, self.client, &self.rack, self.limits, None)
+                    .await;
             let has_new_start =
                 self.client.is_follower() && sum_of_log_starts(&outcomes) != log_starts;
             if late || has_new_start || self.can_respond(&outcomes) {
@@ -188,6 +203,14 @@ impl PendingFetch {
             || (self.partitions.iter().all(ResolvedPartition::is_refused)
                 && self.session_use.parked_changes().is_none())
             || results.iter().any(|outcome| outcome.must_respond)
+            || (self.needs_high_watermarks && self.has_unsent_high_watermark(results))
+    }
+
+    fn has_unsent_high_watermark(&self, results: &[PartitionResult]) -> bool {
+        let read = self.partitions.iter().zip(results);
+        let read =
+            read.map(|(partition, result)| (&partition.requested.key, result.data.high_watermark));
+        self.session_use.has_unsent_high_watermark(read)
     }
 
     fn into_response(self, results: Vec<PartitionResult>) -> FetchResponseFrame {

@@ -1,5 +1,6 @@
 //! Reads the requested partitions; each returns a slice of its log or an error.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -7,13 +8,16 @@ use kafka_protocol::messages::fetch_response::{AbortedTransaction, EpochEndOffse
 
 use super::client::FetchClient;
 use super::partitions::{FetchLimits, ResolvedPartition};
+use super::rack::ClientRack;
 use crate::api::errors::partition_error;
 use crate::api::state::fetch_session::requested::{FetchPosition, RequestedPartition};
-use crate::base::LeaderEpoch;
+use crate::base::{LeaderEpoch, NodeId};
 use crate::log::read::{LogSlice, LookupResult, ReadRange, ReadableBytes};
 use crate::protocol::chunk::FileSlice;
 use crate::protocol::error::ErrorCode;
 use crate::replica::partition::follower_progress::FollowerFetch;
+use crate::replica::partition::isr::LeaderAndIsr;
+use crate::replica::partition::leader_contact::Referral;
 use crate::replica::partition::{FetchIsolation, LogOffsetSnapshot, Partition};
 
 /// The result of reading one partition.
@@ -23,8 +27,8 @@ pub(super) struct PartitionResult {
     /// The record bytes that this partition could return, up to its own limit. They count towards
     /// `min_bytes` even if the response has no space for them (DelayedFetch.tryComplete).
     pub(super) available_bytes: usize,
-    /// Whether the response must be sent at once: after an error, with a diverging epoch, or with
-    /// records from an older segment than the active one.
+    /// Whether the response must be sent at once: after an error, with a diverging epoch or a
+    /// preferred replica, or with records from an older segment than the active one.
     pub(super) must_respond: bool,
 }
 
@@ -64,6 +68,25 @@ impl PartitionResult {
         outcome
     }
 
+    /// The leader's result for a consumer that should read from `replica`.
+    fn redirection(index: i32, offsets: &LogOffsetSnapshot, replica: NodeId) -> Self {
+        let mut outcome = Self::success(index, offsets);
+        outcome.data.preferred_read_replica = replica.0.into();
+        outcome.must_respond = true;
+        outcome
+    }
+
+    /// A follower's result for a consumer that should return to the leader. The error is enough for
+    /// Java and librdkafka, but franz-go leaves a follower only for another preferred replica.
+    fn referral(index: i32, referral: Referral, rack: &ClientRack) -> Self {
+        let mut outcome = Self::error(index, ErrorCode::NotLeaderOrFollower);
+        if let Some(leader) = referral.leader.filter(|_| rack.is_named) {
+            outcome.data.preferred_read_replica = leader.0.into();
+        }
+        outcome.must_respond = referral.is_immediate;
+        outcome
+    }
+
     /// Sets the number of available bytes, which counts up to `max_bytes`.
     fn set_available(&mut self, readable: ReadableBytes, max_bytes: i32) {
         let most = usize::try_from(max_bytes).unwrap_or(0);
@@ -78,6 +101,7 @@ impl PartitionResult {
 pub(super) async fn read_partitions(
     partitions: &[ResolvedPartition],
     client: FetchClient,
+    rack: &ClientRack,
     limits: FetchLimits,
     received: Option<Instant>,
 ) -> Vec<PartitionResult> {
@@ -88,9 +112,11 @@ pub(super) async fn read_partitions(
         let requested = &partition.requested;
         let index = requested.key.index;
         let outcome = match &partition.replica {
-            Ok(replica) => read_partition(requested, replica, client, left, min_one, received)
-                .await
-                .unwrap_or_else(|code| PartitionResult::error(index, code)),
+            Ok(replica) => {
+                read_partition(requested, replica, client, rack, left, min_one, received)
+                    .await
+                    .unwrap_or_else(|code| PartitionResult::error(index, code))
+            }
             Err(code) if partition.is_refused() => refused_partition(index, *code),
             Err(code) => PartitionResult::error(index, *code),
         };
@@ -111,16 +137,60 @@ fn refused_partition(index: i32, code: ErrorCode) -> PartitionResult {
     outcome
 }
 
+/// Reads a partition, unless the client should read it from another replica.
 async fn read_partition(
     requested: &RequestedPartition,
     partition: &Partition,
     reader: FetchClient,
+    rack: &ClientRack,
+    bytes_left: i32,
+    must_return_a_batch: bool,
+    received: Option<Instant>,
+) -> Result<PartitionResult, ErrorCode> {
+    let (index, offset) = (requested.key.index, requested.position.fetch_offset);
+    let role = check_access(partition, reader, requested.position.current_leader_epoch)?;
+    let mut on_follower = None;
+    if role.leader == partition.local_node {
+        if let Some(replica) = rack.preferred_replica(partition, offset) {
+            return Ok(PartitionResult::redirection(
+                index,
+                &partition.offsets(),
+                replica,
+            ));
+        }
+    } else if let FetchClient::Consumer(isolation) = reader {
+        match partition.admit_consumer(offset, isolation) {
+            Ok(read) => on_follower = Some(read),
+            Err(referral) => return Ok(PartitionResult::referral(index, referral, rack)),
+        }
+    }
+    let epoch = role.leader_epoch;
+    let outcome = read_log(
+        requested,
+        partition,
+        reader,
+        epoch,
+        bytes_left,
+        must_return_a_batch,
+        received,
+    )
+    .await;
+    match on_follower.is_some_and(|read| partition.was_truncated_during(read)) {
+        true => Err(ErrorCode::NotLeaderOrFollower),
+        false => outcome,
+    }
+}
+
+async fn read_log(
+    requested: &RequestedPartition,
+    partition: &Partition,
+    reader: FetchClient,
+    epoch: LeaderEpoch,
     bytes_left: i32,
     must_return_a_batch: bool,
     received: Option<Instant>,
 ) -> Result<PartitionResult, ErrorCode> {
     let position = &requested.position;
-    let epoch = check_access(partition, reader, position.current_leader_epoch)?;
     let max_bytes = usize::try_from(position.max_bytes.min(bytes_left));
     let diverging = diverging_epoch(position, partition)?;
     if let (FetchClient::Follower { id, broker_epoch }, Some(received), None) =
@@ -191,15 +261,17 @@ async fn read_partition(
     }
 }
 
-/// Returns the current leader epoch if the client may read from this replica.
+/// Returns the current leader and ISR if the client may read from this replica.
 fn check_access(
     partition: &Partition,
     reader: FetchClient,
     epoch: i32,
-) -> Result<LeaderEpoch, ErrorCode> {
+) -> Result<Arc<LeaderAndIsr>, ErrorCode> {
     let role = match reader {
-        FetchClient::DebuggingConsumer(_) => partition.check_leader_epoch(epoch),
-        FetchClient::Consumer(_) | FetchClient::Follower { .. } => partition.check_leader(epoch),
+        FetchClient::Consumer(_) | FetchClient::DebuggingConsumer(_) => {
+            partition.check_leader_epoch(epoch)
+        }
+        FetchClient::OldConsumer(_) | FetchClient::Follower { .. } => partition.check_leader(epoch),
     };
     let role = role.map_err(partition_error)?;
     if let FetchClient::Follower { id, .. } = reader
@@ -212,7 +284,7 @@ fn check_access(
             _ => ErrorCode::NotLeaderOrFollower,
         });
     }
-    Ok(role.leader_epoch)
+    Ok(role)
 }
 
 /// Returns the last leader epoch that the client's log shares with this one, if they diverge.

@@ -16,6 +16,10 @@ pub(super) fn carries_current_leader(version: i16) -> bool {
     version >= 16
 }
 
+pub(super) fn may_read_from_followers(version: i16) -> bool {
+    version >= 11
+}
+
 pub(super) fn knows_storage_error(version: i16) -> bool {
     version >= 6
 }

@@ -126,6 +126,24 @@ impl SessionUse {
         }
     }
 
+    /// Whether one of these high watermarks is greater than the one that the session has sent.
+    pub(in crate::api) fn has_unsent_high_watermark<'a>(
+        &self,
+        mut current: impl Iterator<Item = (&'a RequestedKey, i64)>,
+    ) -> bool {
+        let Self::Existing { session, .. } = self else {
+            return false;
+        };
+        let session = session.lock();
+        current.any(|(key, high_watermark)| {
+            let cached = session
+                .positions
+                .get(key)
+                .and_then(|at| session.partitions.get(at));
+            cached.is_some_and(|it| it.high_watermark < high_watermark)
+        })
+    }
+
     /// Returns the skipped partitions that have changed, which the request must read too.
     pub(in crate::api) fn unpark_changed(&self) -> Vec<RequestedPartition> {
         let Self::Existing { session, .. } = self else {

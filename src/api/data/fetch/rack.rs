@@ -1,0 +1,44 @@
+//! The rack of a consumer, and the brokers in it to which this broker may direct it (KIP-392).
+
+use crate::api::context::RequestContext;
+use crate::base::NodeId;
+use crate::replica::partition::Partition;
+
+/// What follows from the rack in a fetch request.
+pub(super) struct ClientRack {
+    pub(super) is_named: bool,
+    /// The unfenced brokers of the rack that have the client's listener. The list is empty without a
+    /// selector, and in the rack of this broker.
+    nearby: Vec<NodeId>,
+}
+
+impl ClientRack {
+    /// `selects` is whether the selector applies to the request.
+    pub(super) fn new(ctx: &RequestContext, rack: &str, selects: bool) -> Self {
+        let is_named = !rack.is_empty();
+        let nearby = match selects && is_named {
+            true => brokers_in_other_rack(ctx, rack),
+            false => Vec::new(),
+        };
+        Self { is_named, nearby }
+    }
+
+    /// The follower that should serve the client instead of this leader.
+    pub(super) fn preferred_replica(&self, partition: &Partition, offset: i64) -> Option<NodeId> {
+        if self.nearby.is_empty() {
+            return None;
+        }
+        partition.preferred_read_replica(&self.nearby, offset)
+    }
+}
+
+fn brokers_in_other_rack(ctx: &RequestContext, rack: &str) -> Vec<NodeId> {
+    if ctx.node.options.startup_config().broker_rack.as_deref() == Some(rack) {
+        return Vec::new();
+    }
+    let listener = &*ctx.session.listener;
+    let alive = ctx.image().alive_brokers();
+    let nearby =
+        alive.filter(|it| it.rack.as_deref() == Some(rack) && it.endpoint(listener).is_some());
+    nearby.map(|it| it.id).collect()
+}

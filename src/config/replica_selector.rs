@@ -1,0 +1,53 @@
+//! The values of `replica.selector.class`, which chooses the replica that a consumer reads from.
+
+use super::broker_keys::BrokerConfig;
+
+const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
+/// The name that KIP-392 gives to the default.
+const LEADER: &str = "org.apache.kafka.common.replica.LeaderSelector";
+
+impl BrokerConfig {
+    /// Whether this broker directs consumers to the replica in their rack.
+    pub(crate) fn selects_replicas_by_rack(&self) -> bool {
+        self.replica_selector_class.as_deref().map(str::trim) == Some(RACK_AWARE)
+    }
+
+    /// Fails if a broker has a selector whose rules are not implemented. Controllers need none.
+    pub(crate) fn check_replica_selector(&self) -> Result<(), String> {
+        let class = self.replica_selector_class.as_deref().unwrap_or("").trim();
+        if !self.roles.broker || ["", LEADER, RACK_AWARE].contains(&class) {
+            return Ok(());
+        }
+        Err(format!(
+            "replica.selector.class={class} is a Java class that this broker cannot run: use \
+             {RACK_AWARE}, or leave the option out"
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn config(class: &str) -> BrokerConfig {
+        let option = ("replica.selector.class".to_owned(), class.to_owned());
+        BrokerConfig::from_properties(&[option]).unwrap().0
+    }
+
+    #[test]
+    fn only_the_rack_aware_selector_selects_followers() {
+        for (class, by_rack) in [("", false), (LEADER, false), (RACK_AWARE, true)] {
+            assert_eq!(config(class).check_replica_selector(), Ok(()));
+            assert_eq!(config(class).selects_replicas_by_rack(), by_rack);
+        }
+    }
+
+    #[test]
+    fn another_class_is_refused_except_on_a_controller() {
+        let mut config = config("com.example.Nearest");
+        let message = config.check_replica_selector().unwrap_err();
+        assert!(message.contains("=com.example.Nearest") && message.contains(RACK_AWARE));
+        config.roles.broker = false;
+        assert_eq!(config.check_replica_selector(), Ok(()));
+    }
+}

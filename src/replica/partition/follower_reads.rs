@@ -1,0 +1,43 @@
+//! Consumers that read from a follower (KIP-392): the leader directs them there, and the follower
+//! admits them.
+
+use super::leader_contact::Referral;
+use super::partition::{FetchIsolation, Partition};
+use crate::base::NodeId;
+use crate::os::clock;
+
+/// The permission for one read from a follower.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FollowerRead {
+    truncations: u64,
+}
+
+impl Partition {
+    /// The follower among `nearby` that should serve a consumer; `None` unless this node leads.
+    pub(crate) fn preferred_read_replica(&self, nearby: &[NodeId], offset: i64) -> Option<NodeId> {
+        self.leadership()
+            .preferred_read_replica(nearby, offset, clock::now())
+    }
+
+    /// Decides whether this follower serves a consumer at `offset`.
+    pub(crate) fn admit_consumer(
+        &self,
+        offset: i64,
+        isolation: FetchIsolation,
+    ) -> Result<FollowerRead, Referral> {
+        let has_records = offset < self.offsets().end_offset(isolation);
+        let leadership = self.leadership();
+        match leadership.referral(has_records, clock::now()) {
+            Some(referral) => Err(referral),
+            None => Ok(FollowerRead {
+                truncations: leadership.truncations(),
+            }),
+        }
+    }
+
+    /// Whether a truncation has begun since the admission. The records that were found may then lack
+    /// their aborted transactions.
+    pub(crate) fn was_truncated_during(&self, read: FollowerRead) -> bool {
+        self.leadership().truncations() != read.truncations
+    }
+}

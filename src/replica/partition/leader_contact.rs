@@ -1,0 +1,62 @@
+//! Decides whether a follower serves a consumer or refers it to the leader.
+//!
+//! | the follower | below its high watermark | at or above it |
+//! |---|---|---|
+//! | has not compared its log with the leader's | refers | refers |
+//! | is outside the ISR | serves | refers |
+//! | has had no response for `replica.lag.time.max.ms` | serves | refers |
+//! | keeps pace | serves | serves |
+//!
+//! A follower of Apache Kafka serves in all cases, so that its consumers get empty responses for
+//! minutes while the leader has records for them.
+
+use std::time::Instant;
+
+use super::isr::LeaderAndIsr;
+use crate::base::NodeId;
+
+/// What the responses of the leader have shown to a follower in one leader epoch.
+#[derive(Debug)]
+pub(super) struct LeaderContact {
+    /// Whether the leader has accepted the end of the log since the last truncation. Until then the
+    /// log may have a gap from a power loss, or records that an unclean election has discarded.
+    pub(super) is_log_verified: bool,
+    /// The time of a recent successful fetch, or the start of the epoch.
+    pub(super) fetched_at: Instant,
+}
+
+/// A follower's refusal to serve a consumer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Referral {
+    pub(crate) leader: Option<NodeId>,
+    /// False while the leader may still select this follower. The request then waits as it would for
+    /// records, so that the consumer does not alternate between the two brokers without a pause.
+    pub(crate) is_immediate: bool,
+}
+
+impl LeaderContact {
+    pub(super) fn new(now: Instant) -> Self {
+        Self {
+            is_log_verified: false,
+            fetched_at: now,
+        }
+    }
+
+    /// Returns `None` if the follower serves the consumer.
+    pub(super) fn referral(
+        &self,
+        follower: NodeId,
+        state: &LeaderAndIsr,
+        has_records: bool,
+        now: Instant,
+    ) -> Option<Referral> {
+        let is_in_sync = state.isr.contains(&follower);
+        // A follower that is also cut off from the controllers never learns that it has left the ISR.
+        let is_cut_off = now.saturating_duration_since(self.fetched_at) > state.limits.lag_max;
+        let serves = self.is_log_verified && (has_records || (is_in_sync && !is_cut_off));
+        (!serves).then_some(Referral {
+            leader: Some(state.leader),
+            is_immediate: !is_in_sync,
+        })
+    }
+}
