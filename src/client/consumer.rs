@@ -1,7 +1,8 @@
-//! Reads records from partitions: finds their leaders, fetches, and returns records in order.
+//! Reads records from partitions: finds their leaders or a replica in the consumer's rack, fetches,
+//! and returns records in order.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -16,6 +17,7 @@ use uuid::Uuid;
 use super::cluster::{Cluster, Target};
 use super::connection::Connection;
 use super::error::ClientError;
+use crate::os::clock;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::records::any_batch::{AnyBatch, AnyBatches};
 use crate::protocol::records::batch::{Batch, TimestampType};
@@ -43,7 +45,7 @@ pub(crate) enum IsolationLevel {
 }
 
 /// How a consumer reads; the defaults are those of Kafka's consumer.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ConsumerOptions {
     pub(crate) isolation_level: IsolationLevel,
     /// `EARLIEST` or `LATEST`: where to start without a valid position; `None` to fail.
@@ -52,6 +54,10 @@ pub(crate) struct ConsumerOptions {
     pub(crate) fetch_max_wait_ms: i32,
     pub(crate) fetch_max_bytes: i32,
     pub(crate) max_partition_fetch_bytes: i32,
+    /// `client.rack`; empty for none.
+    pub(crate) rack: String,
+    /// How long the consumer reads from a preferred replica before it asks the leader again.
+    pub(crate) metadata_max_age_ms: u64,
 }
 
 impl Default for ConsumerOptions {
@@ -63,6 +69,8 @@ impl Default for ConsumerOptions {
             fetch_max_wait_ms: 500,
             fetch_max_bytes: 50 << 20,
             max_partition_fetch_bytes: 1 << 20,
+            rack: String::new(),
+            metadata_max_age_ms: 300_000,
         }
     }
 }
@@ -128,7 +136,7 @@ pub(crate) enum ConsumerError {
 pub(crate) struct Consumer {
     options: ConsumerOptions,
     partitions: BTreeMap<PartitionKey, Position>,
-    /// One connection to each leader, apart from the cluster's, since a Fetch waits.
+    /// One connection to each broker, apart from the cluster's, since a Fetch waits.
     connections: BTreeMap<i32, Connection>,
     records: VecDeque<ReceivedRecord>,
 }
@@ -140,7 +148,22 @@ struct Position {
     /// The leader epoch of the last record that [`Consumer::next_record`] has returned.
     consumed_epoch: Option<i32>,
     leader: i32,
+    /// Without the epoch in a request, a former leader would continue to serve it as a follower.
+    leader_epoch: i32,
+    /// The replica that the leader has named instead of itself, and since when (KIP-392).
+    preferred_replica: Option<(i32, Instant)>,
     topic_id: Uuid,
+}
+
+impl Position {
+    /// The broker to fetch from, or -1.
+    fn source(&self) -> i32 {
+        self.preferred_replica.map_or(self.leader, |(id, _)| id)
+    }
+
+    fn forget_source(&mut self) {
+        (self.leader, self.preferred_replica) = (-1, None);
+    }
 }
 
 impl Consumer {
@@ -160,6 +183,8 @@ impl Consumer {
             offset: next.map(|next| next.offset),
             consumed_epoch: next.and_then(|next| next.leader_epoch),
             leader: -1,
+            leader_epoch: -1,
+            preferred_replica: None,
             topic_id: Uuid::nil(),
         };
         let partitions = partitions.into_iter();
@@ -198,32 +223,40 @@ impl Consumer {
         Some(record)
     }
 
-    /// Fetches once from all leaders, and waits up to `fetch_max_wait_ms` for records.
+    /// Fetches once from each broker, and waits up to `fetch_max_wait_ms` for records.
     pub(crate) async fn fetch(&mut self, cluster: &mut Cluster) -> Result<(), ConsumerError> {
         if self.partitions.values().any(|position| position.leader < 0) {
             self.find_leaders(cluster).await?;
         }
         self.reset_positions(cluster).await?;
+        self.expire_preferred_replicas();
         let requests = self.requests();
         if requests.is_empty() {
             tokio::time::sleep(BACKOFF).await;
             return Ok(());
         }
-        for leader in requests.keys() {
-            if !self.connections.contains_key(leader) {
-                match cluster.open_connection(*leader).await {
-                    Ok(opened) => drop(self.connections.insert(*leader, opened)),
-                    Err(error) if error.is_retriable() => self.forget_leader(*leader),
+        for broker in requests.keys() {
+            if !self.connections.contains_key(broker) {
+                match cluster.open_connection(*broker).await {
+                    Ok(opened) => drop(self.connections.insert(*broker, opened)),
+                    Err(error)
+                        if error.is_retriable()
+                            || matches!(error, ClientError::UnknownBroker { .. }) =>
+                    {
+                        self.forget_broker(*broker);
+                        // A lost broker is named until it is fenced, and a new one may be unknown yet.
+                        clock::sleep(BACKOFF).await;
+                    }
                     Err(error) => return Err(error.into()),
                 }
             }
         }
         let connections = self.connections.iter_mut();
-        let calls = connections.filter_map(|(leader, connection)| {
-            let request = requests.get(leader)?;
-            Some(async move { (*leader, connection.call(request).await) })
+        let calls = connections.filter_map(|(broker, connection)| {
+            let request = requests.get(broker)?;
+            Some(async move { (*broker, connection.call(request).await) })
         });
-        for (leader, called) in join_all(calls).await {
+        for (broker, called) in join_all(calls).await {
             match called {
                 Ok(response) => {
                     for topic in response.responses {
@@ -234,8 +267,8 @@ impl Consumer {
                     }
                 }
                 Err(error) if error.is_retriable() => {
-                    self.connections.remove(&leader);
-                    self.forget_leader(leader);
+                    self.connections.remove(&broker);
+                    self.forget_broker(broker);
                 }
                 Err(error) => return Err(error.into()),
             }
@@ -243,11 +276,23 @@ impl Consumer {
         Ok(())
     }
 
-    fn forget_leader(&mut self, leader: i32) {
+    fn expire_preferred_replicas(&mut self) {
+        // A choice that expires before the next fetch would prevent any read.
+        let wait = Duration::from_millis(self.options.fetch_max_wait_ms.unsigned_abs().into());
+        let age_max = Duration::from_millis(self.options.metadata_max_age_ms).max(wait + BACKOFF);
+        let now = clock::now();
+        for position in self.partitions.values_mut() {
+            position
+                .preferred_replica
+                .take_if(|(_, since)| now - *since > age_max);
+        }
+    }
+
+    fn forget_broker(&mut self, broker: i32) {
         let positions = self.partitions.values_mut();
         positions
-            .filter(|position| position.leader == leader)
-            .for_each(|position| position.leader = -1);
+            .filter(|position| position.source() == broker)
+            .for_each(Position::forget_source);
     }
 
     /// The name of a topic in a response, which has only the id from version 13 on.
@@ -277,6 +322,7 @@ impl Consumer {
                 let key = (name.clone(), partition.partition_index);
                 if let Some(position) = self.partitions.get_mut(&key) {
                     position.leader = partition.leader_id.0;
+                    position.leader_epoch = partition.leader_epoch;
                     position.topic_id = topic.topic_id;
                 }
             }
@@ -321,10 +367,10 @@ impl Consumer {
     fn requests(&self) -> BTreeMap<i32, FetchRequest> {
         let mut requests: BTreeMap<i32, FetchRequest> = BTreeMap::new();
         for ((topic, index), position) in &self.partitions {
-            let (Some(offset), 0..) = (position.offset, position.leader) else {
+            let (Some(offset), 0..) = (position.offset, position.source()) else {
                 continue;
             };
-            let request = requests.entry(position.leader).or_insert_with(|| {
+            let request = requests.entry(position.source()).or_insert_with(|| {
                 FetchRequest::default()
                     .with_replica_id(BrokerId(-1))
                     .with_max_wait_ms(self.options.fetch_max_wait_ms)
@@ -332,9 +378,11 @@ impl Consumer {
                     .with_max_bytes(self.options.fetch_max_bytes)
                     .with_isolation_level(self.isolation())
                     .with_session_epoch(-1)
+                    .with_rack_id(StrBytes::from_string(self.options.rack.clone()))
             });
             let partition = FetchPartition::default()
                 .with_partition(*index)
+                .with_current_leader_epoch(position.leader_epoch)
                 .with_fetch_offset(offset)
                 .with_partition_max_bytes(self.options.max_partition_fetch_bytes);
             match request.topics.last_mut() {
@@ -356,13 +404,17 @@ impl Consumer {
         };
         let code = ErrorCode::from_code(data.error_code).unwrap_or(ErrorCode::UnknownServerError);
         if code == ErrorCode::OffsetOutOfRange {
+            // Only the leader's response is a reason to give up the position.
+            if position.preferred_replica.take().is_some() {
+                return Ok(());
+            }
             let (topic, partition) = &key;
             warn!("Fetch position of {topic}-{partition} is out of range, resetting offset");
             position.offset = None;
             return Ok(());
         }
         if is_retriable(code) {
-            position.leader = -1;
+            position.forget_source();
             return Ok(());
         }
         if code == ErrorCode::TopicAuthorizationFailed {
@@ -370,6 +422,9 @@ impl Consumer {
         }
         if code != ErrorCode::None {
             return Err(refused(key, code));
+        }
+        if let replica @ 0.. = data.preferred_read_replica.0 {
+            position.preferred_replica = Some((replica, clock::now()));
         }
         let Some(mut next) = position.offset else {
             return Ok(());

@@ -179,6 +179,9 @@ impl Reader {
                 "max.partition.fetch.bytes",
                 defaults.max_partition_fetch_bytes,
             ),
+            rack: properties.get("client.rack").unwrap_or_default().to_owned(),
+            metadata_max_age_ms: properties
+                .number("metadata.max.age.ms", defaults.metadata_max_age_ms),
         });
         let format = record_format(options)?;
         let member = match options.number::<i32>("partition")? {
