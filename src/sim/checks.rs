@@ -9,7 +9,7 @@ use tracing::debug;
 
 use super::admin::{self, NEW_TOPIC_PREFIX};
 use super::client::Client;
-use super::cluster::{Cluster, REPLICATION_FACTOR};
+use super::cluster::{Cluster, REPLICATION_FACTOR, rack_of};
 use super::stored::{StoredLog, segments, stored_log};
 use super::topics::{METADATA_TOPIC, PARTITIONS, TOPIC, USED_PARTITIONS};
 use super::world::World;
@@ -55,6 +55,11 @@ pub(super) async fn check_full_workload(mut client: Client) {
     let mut ranges = Vec::new();
     for partition in 0..PARTITIONS {
         ranges.push(check_records_and_commits(Client::new(&world), partition).await);
+    }
+    if world.cluster.has_racks {
+        for (partition, offsets) in (0..).zip(&ranges) {
+            check_reads_from_follower(&mut client, partition, offsets).await;
+        }
     }
     let assignments = client.retry(settled_assignments).await;
 
@@ -178,6 +183,25 @@ async fn check_records_and_commits(mut client: Client, partition: i32) -> Range<
         .partition(partition)
         .check_committed_offset(committed);
     start..end
+}
+
+/// Checks that a consumer in the rack of a follower gets all these records from that follower.
+async fn check_reads_from_follower(client: &mut Client, partition: i32, offsets: &Range<i64>) {
+    let world = client.world.clone();
+    let follower_reads = || world.history.borrow().follower_reads;
+    let mut position = offsets.start;
+    while position < offsets.end {
+        // A preferred election can make the follower the leader at any time.
+        let assignments = client.retry(settled_assignments).await;
+        let (leader, replicas) = &assignments[&format!("{TOPIC}-{partition}")];
+        let mut consumer = Client::new(&world);
+        consumer.rack = rack_of(*replicas.iter().find(|id| *id != leader).unwrap());
+        let before = follower_reads();
+        let next = consumer::read(&mut consumer, partition, position).await;
+        if follower_reads() > before {
+            position = next;
+        }
+    }
 }
 
 /// Checks that the files of all replicas have the same bytes for all of these offsets.

@@ -9,6 +9,7 @@ use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
 use kafka_protocol::protocol::{Request, StrBytes};
 use tracing::{debug, trace};
 
+use super::cluster::rack_of;
 use super::node::BROKER_PORT;
 use super::topics::TOPIC;
 use super::world::World;
@@ -33,6 +34,10 @@ pub(super) struct Client {
     leader: Option<i32>,
     /// The newest known epoch of the partition. Older metadata is ignored (KIP-320).
     pub(super) leader_epoch: i32,
+    /// The rack of a consumer; empty for none.
+    pub(super) rack: String,
+    /// The follower to which the leader has directed this consumer.
+    pub(super) read_replica: Option<i32>,
 }
 
 impl Client {
@@ -43,6 +48,8 @@ impl Client {
             connections: BTreeMap::new(),
             leader: None,
             leader_epoch: -1,
+            rack: String::new(),
+            read_replica: None,
         }
     }
 
@@ -50,6 +57,13 @@ impl Client {
         Self {
             topic,
             ..Self::new(world)
+        }
+    }
+
+    /// Moves a consumer to the rack of a random broker, if the cluster has racks.
+    pub(super) fn choose_rack(&mut self) {
+        if self.world.cluster.has_racks {
+            (self.rack, self.read_replica) = (rack_of(self.any_broker()), None);
         }
     }
 

@@ -65,6 +65,8 @@ pub(super) struct Cluster {
     pub(super) nodes: Vec<Rc<SimNode>>,
     pub(super) client_hosts: [Rc<Host>; 2],
     pub(super) crashes: AllowedCrashes,
+    /// Whether each node is a rack, and leaders direct consumers to the replica in theirs.
+    pub(super) has_racks: bool,
 }
 
 /// The random crashes of brokers after which Kafka still promises every acknowledged record.
@@ -79,6 +81,10 @@ pub(super) enum AllowedCrashes {
     OfOneNode(i32),
     /// All brokers crash in every way, but they sync every batch.
     All,
+}
+
+pub(super) fn rack_of(node: i32) -> String {
+    format!("rack-{node}")
 }
 
 impl Cluster {
@@ -112,14 +118,26 @@ impl Cluster {
         if is_short && sim::one_in(4) {
             net::set_send_buffers(500);
         }
+        let has_racks = is_short && sim::one_in(2);
+        if has_racks {
+            options +=
+                " replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector";
+        }
         info!(?layout, ?crashes, options, "chose a cluster");
         let timeouts = if is_short { SHORT_TIMEOUTS } else { "" };
         let options = format!("{OPTIONS} {timeouts} {options}");
-        let node = |(host, roles)| Rc::new(SimNode::new(host, roles, &options));
+        let node = |(host, roles): (Rc<Host>, _)| {
+            let options = match has_racks {
+                true => format!("{options} broker.rack={}", rack_of(host.id.into())),
+                false => options.clone(),
+            };
+            Rc::new(SimNode::new(host, roles, &options))
+        };
         Self {
             nodes: hosts.into_iter().map(node).collect(),
             client_hosts: [8, 9].map(|id| Host::new(id, dir)),
             crashes,
+            has_racks,
         }
     }
 

@@ -23,11 +23,13 @@ use crate::protocol::records::record::Records;
 /// Follows a partition until the cluster is repaired.
 pub(super) async fn run(world: Rc<World>) {
     let mut reader = Reader::new(&world, sim::pick(&[0, 1]));
+    reader.client.choose_rack();
     while !world.is_repaired.get() {
         reader.read().await;
         if sim::one_in(10) {
-            // The current leader must decide the earlier transactions as its predecessors did.
+            // Every replica must decide the earlier transactions as their leaders did.
             reader.position = 0;
+            reader.client.choose_rack();
         }
     }
 }

@@ -15,6 +15,7 @@ use kafka_protocol::messages::{
 };
 
 use super::client::{Client, VERSION_WITH_NAMES, succeeded, text};
+use super::cluster::rack_of;
 use super::history::RecordId;
 use super::node::BROKER_PORT;
 use super::topics::TOPIC;
@@ -57,6 +58,7 @@ pub(super) enum Isolation {
 pub(super) async fn run(mut client: Client, partition: i32) {
     let world = client.world.clone();
     let mut position = 0;
+    client.choose_rack();
     while !world.is_repaired.get() {
         world
             .history
@@ -82,6 +84,7 @@ pub(super) async fn read(client: &mut Client, partition: i32, offset: i64) -> i6
         .await
 }
 
+/// Fetches from the leader, or from the follower that it has named.
 pub(super) async fn fetch(
     client: &mut Client,
     partition: i32,
@@ -89,9 +92,46 @@ pub(super) async fn fetch(
     isolation: Isolation,
 ) -> Option<PartitionData> {
     let leader = client.leader(partition).await?;
+    if client.read_replica.is_none() {
+        let source = (leader, client.leader_epoch);
+        let response = fetch_from(client, source, partition, offset, isolation).await?;
+        succeeded(response.error_code, FETCH_ERRORS)?;
+        let follower @ 0.. = response.preferred_read_replica.0 else {
+            return Some(response);
+        };
+        assert_eq!(
+            rack_of(follower),
+            client.rack,
+            "a consumer is sent to another rack"
+        );
+        client.read_replica = Some(follower);
+    }
+    // Some libraries send no epoch, and some stay with a follower through its errors and restarts.
+    let source = (client.read_replica?, sim::pick(&[client.leader_epoch, -1]));
+    let response = fetch_from(client, source, partition, offset, isolation).await;
+    let errors = [FETCH_ERRORS, &[ErrorCode::OffsetOutOfRange]].concat();
+    let response = response.filter(|it| succeeded(it.error_code, &errors).is_some());
+    let Some(response) = response.filter(|it| it.preferred_read_replica.0 < 0) else {
+        client.read_replica.take_if(|_| sim::one_in(3));
+        return None;
+    };
+    let has_records = response.records.as_ref().is_some_and(|it| !it.is_empty());
+    if has_records && source.0 != leader {
+        client.world.history.borrow_mut().follower_reads += 1;
+    }
+    Some(response)
+}
+
+async fn fetch_from(
+    client: &mut Client,
+    (broker, leader_epoch): (i32, i32),
+    partition: i32,
+    offset: i64,
+    isolation: Isolation,
+) -> Option<PartitionData> {
     let wanted = FetchPartition::default()
         .with_partition(partition)
-        .with_current_leader_epoch(client.leader_epoch)
+        .with_current_leader_epoch(leader_epoch)
         .with_fetch_offset(offset)
         .with_partition_max_bytes(1 << 20);
     let topic = FetchTopic::default()
@@ -101,13 +141,12 @@ pub(super) async fn fetch(
         .with_isolation_level(isolation as i8)
         .with_min_bytes(1)
         .with_max_wait_ms(500)
+        .with_rack_id(text(&client.rack))
         .with_topics(vec![topic]);
     let mut response = client
-        .call_port((leader, BROKER_PORT), &request, VERSION_WITH_NAMES)
+        .call_port((broker, BROKER_PORT), &request, VERSION_WITH_NAMES)
         .await?;
-    let response = response.responses[0].partitions.remove(0);
-    succeeded(response.error_code, FETCH_ERRORS)?;
-    Some(response)
+    Some(response.responses[0].partitions.remove(0))
 }
 
 async fn try_read(client: &mut Client, partition: i32, mut offset: i64) -> Option<i64> {

@@ -13,6 +13,8 @@ pub(super) struct History {
     leaders: BTreeMap<(String, i32, i32), i32>,
     pub(super) transactions: TransactionHistory,
     pub(super) groups: GroupHistory,
+    /// The responses with records that consumers have had from followers.
+    pub(super) follower_reads: usize,
     pub(super) producer_ids: BTreeSet<i64>,
     /// Topics whose creation was acknowledged, and whose deletion was not requested.
     pub(super) created_topics: Vec<String>,

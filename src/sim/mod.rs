@@ -172,6 +172,9 @@ fn summary(world: &World, workload: Workload) -> String {
         Workload::Groups => parts.push(history.groups.to_string()),
         Workload::Light => {}
     }
+    if history.follower_reads > 0 {
+        parts.push(format!("{} reads from followers", history.follower_reads));
+    }
     parts.extend(
         writes
             .losses
