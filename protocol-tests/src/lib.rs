@@ -31,6 +31,7 @@ pub mod probes;
 pub mod process;
 pub mod prometheus;
 pub mod quotas;
+pub mod racks;
 pub mod random;
 pub mod recording;
 pub mod recording_proxy;

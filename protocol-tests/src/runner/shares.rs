@@ -53,6 +53,8 @@ const SHARES: &[(&str, Share)] = &[
     ("brokers_are_fenced_only_on_proof", Share::None),
     ("partitions_outlast_failing_replicas", Share::None),
     ("replicas_return_after_losses", Share::None),
+    ("followers_serve_consumers", Share::None),
+    ("topics_outlast_a_lost_rack", Share::None),
     ("reported_replication_bugs_are_absent", Share::None),
     ("listeners_enforce_connection_limits", Share::None),
     ("lost_writes_leave_no_holes", Share::None),
