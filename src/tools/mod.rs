@@ -9,6 +9,7 @@
 //! - `output`: lines and tables on standard output.
 //! - `record_format`: how a record is printed.
 //! - `names`: names and filters in requests.
+//! - `leaders`: sends requests to the leaders of partitions.
 //! - `offsets`: requests offsets from partition leaders.
 //! - `sampling`: reads the state of a whole cluster, for `top`, `capacity` and `balance`. These
 //!   commands have no counterpart in Kafka.
@@ -29,6 +30,7 @@ mod consumer_groups;
 mod exception;
 mod figure;
 mod get_offsets;
+mod leaders;
 mod names;
 mod offsets;
 mod options;
