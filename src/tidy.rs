@@ -39,12 +39,6 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("machine", &["base", "os", "protocol"]),
     ("metadata", &["base", "protocol", "config", "security"]),
     (
-        "tools",
-        &[
-            "base", "os", "protocol", "config", "client", "security", "metadata",
-        ],
-    ),
-    (
         "controller",
         &[
             "base", "protocol", "config", "security", "machine", "metadata",
@@ -66,6 +60,20 @@ const LAYERS: &[(&str, &[&str])] = &[
         "coordinator",
         &[
             "base", "os", "protocol", "config", "client", "machine", "metadata", "replica",
+        ],
+    ),
+    (
+        "tools",
+        &[
+            "base",
+            "os",
+            "protocol",
+            "config",
+            "client",
+            "security",
+            "log",
+            "metadata",
+            "coordinator",
         ],
     ),
     ("net", &["base", "os", "protocol", "config", "security"]),
@@ -254,6 +262,17 @@ fn directories_import_only_what_the_table_allows() {
         let (dir, target) = (import.from.first()?, import.through.first()?);
         let is_allowed = target == dir || table[dir.as_str()].contains(&target.as_str());
         (!is_allowed).then(|| format!("{} imports {target}: {}", import.file, import.name))
+    }));
+}
+
+#[test]
+fn only_the_tool_for_files_imports_the_storage_of_a_node() {
+    assert_none(IMPORTS.iter().filter_map(|import| {
+        let is_client =
+            is_in(&import.file, &["tools"]) && !is_in(&import.file, &["tools/dump_log"]);
+        let target = import.through.first()?;
+        (is_client && ["log", "coordinator"].contains(&target.as_str()))
+            .then(|| format!("{} imports {target}: {}", import.file, import.name))
     }));
 }
 

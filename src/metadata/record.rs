@@ -14,6 +14,7 @@ use crate::base::{
 use crate::protocol::codec::{
     self, Field, Malformed, RawTaggedFields, Reader, SecretBytes, Writer, message,
 };
+use crate::protocol::inspect::{Content, Inspect};
 
 use super::version::{METADATA_VERSION, MetadataVersion};
 
@@ -36,6 +37,11 @@ macro_rules! records {
             /// The record type: the `apiKey` in Kafka's schema.
             pub(crate) const fn kind(&self) -> u32 {
                 match self { $(Self::$variant(_) => $kind,)* }
+            }
+
+            /// The fields of the record.
+            pub(crate) fn body(&self) -> &dyn Inspect {
+                match self { $(Self::$variant(body) => body,)* }
             }
 
             fn read_body(kind: u32, version: i16, input: &[u8]) -> Result<Self, Malformed> {
@@ -92,6 +98,11 @@ records! {
 impl Record {
     /// Decodes the value of a metadata record.
     pub(crate) fn decode(value: &[u8]) -> Result<Self, Malformed> {
+        Self::decode_with_version(value).map(|(record, _)| record)
+    }
+
+    /// Decodes the value of a metadata record, and returns the record version with it.
+    pub(crate) fn decode_with_version(value: &[u8]) -> Result<(Self, i16), Malformed> {
         let mut input = value;
         let mut header = || varint::take_unsigned(&mut input).ok_or(Malformed::Varint);
         let (frame, kind, version) = (header()?, header()?, header()?);
@@ -99,7 +110,7 @@ impl Record {
             return Err(Malformed::Unknown);
         }
         let version = i16::try_from(version).map_err(|_| Malformed::Unknown)?;
-        Self::read_body(kind, version, input)
+        Ok((Self::read_body(kind, version, input)?, version))
     }
 
     /// Encodes the record in the version that belongs to this metadata.version.
@@ -360,6 +371,12 @@ message! {
 pub(crate) struct NoOpRecord {
     /// The tagged fields, which are preserved here and ignored by Kafka.
     pub(crate) tags: RawTaggedFields,
+}
+
+impl Inspect for NoOpRecord {
+    fn content(&self, _: i16) -> Content<'_> {
+        Content::of_struct("NoOpRecord", &[])
+    }
 }
 
 impl Field for NoOpRecord {

@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
 
+use super::inspect::{Content, Inspect};
 use super::text;
 use crate::base::{
     DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, ProducerId, TopicId, Uuid, varint,
@@ -415,6 +416,12 @@ impl Field for SecretBytes {
     }
 }
 
+impl Inspect for SecretBytes {
+    fn content(&self, _: i16) -> Content<'_> {
+        Content::Bytes(self)
+    }
+}
+
 impl<T: Field> Field for Option<Vec<T>> {
     fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let Some(length) = reader.length(LengthWidth::Int)? else {
@@ -551,6 +558,28 @@ macro_rules! message {
                     }
                 })*)?
                 writer.tags(&tags);
+            }
+        }
+
+        impl $crate::protocol::inspect::Inspect for $name {
+            fn content(&self, _version: i16) -> $crate::protocol::inspect::Content<'_> {
+                let fields: &[(bool, &'static str, &dyn $crate::protocol::inspect::Inspect)] = &[
+                    $((
+                        true $(&& ($versions).contains(&_version))?,
+                        stringify!($field),
+                        &self.$field,
+                    ),)*
+                    $($((
+                        {
+                            let absent: $tag_ty =
+                                $crate::protocol::codec::message!(@default $($tag_default)?);
+                            self.$tag_field != absent
+                        },
+                        stringify!($tag_field),
+                        &self.$tag_field,
+                    ),)*)?
+                ];
+                $crate::protocol::inspect::Content::of_struct(stringify!($name), fields)
             }
         }
     };

@@ -11,6 +11,7 @@
 //! - `alter_partition`: the AlterPartition requests that leaders send.
 //! - `records`: record batches and their records.
 //! - `codec`: encodes and decodes the messages that the `kafka_protocol` crate does not have.
+//! - `inspect`: the fields of these messages, for printing.
 //! - `error`: error codes and refusals.
 //! - `subscription`: subscriptions and assignments of consumer groups.
 //! - `otlp`: the metrics that clients push.
@@ -26,6 +27,7 @@ pub(crate) mod fetch;
 pub(crate) mod follower_fetch;
 pub(crate) mod frame;
 pub(crate) mod header;
+pub(crate) mod inspect;
 pub(crate) mod otlp;
 pub(crate) mod process_check;
 pub(crate) mod produce;

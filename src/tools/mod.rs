@@ -27,6 +27,7 @@ mod configs;
 mod console_consumer;
 mod console_producer;
 mod consumer_groups;
+mod dump_log;
 mod exception;
 mod figure;
 mod get_offsets;
@@ -60,6 +61,7 @@ pub(crate) const TOOLS: &[Tool] = &[
     console_producer::TOOL,
     console_consumer::TOOL,
     consumer_groups::TOOL,
+    dump_log::TOOL,
     get_offsets::TOOL,
     broker_api_versions::TOOL,
 ];

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use crate::base::{LeaderEpoch, TopicId};
 use crate::coordinator::entry::StoredRecord;
 use crate::protocol::codec::{self, Field, Malformed, Reader, Writer, message};
+use crate::protocol::inspect::{Content, Inspect};
 
 /// The oldest type of offset commit records. Its layout equals version 0 of the current type.
 const LEGACY_OFFSET_COMMIT: i16 = 0;
@@ -51,6 +52,15 @@ macro_rules! records {
             /// Whether the record deletes the entry of its key.
             pub(crate) fn is_tombstone(&self) -> bool {
                 match self { $(Self::$variant(_, value) => value.is_none(),)* }
+            }
+
+            /// The fields of the key, and of the value unless the record is a tombstone.
+            pub(crate) fn key_and_value(&self) -> (&dyn Inspect, Option<&dyn Inspect>) {
+                match self {
+                    $(Self::$variant(key, value) => {
+                        (key, value.as_ref().map(|value| value as &dyn Inspect))
+                    })*
+                }
             }
 
             fn read(kind: i16, key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, Malformed> {
@@ -162,7 +172,7 @@ impl GroupRecord {
 }
 
 /// Splits the leading int16 from the rest of the input.
-fn split_version(input: &[u8]) -> Result<(i16, &[u8]), Malformed> {
+pub(crate) fn split_version(input: &[u8]) -> Result<(i16, &[u8]), Malformed> {
     let (number, rest) = input.split_first_chunk().ok_or(Malformed::Short)?;
     Ok((i16::from_be_bytes(*number), rest))
 }
@@ -307,6 +317,12 @@ message! {
 /// A nullable struct in a tagged field. The first byte encodes whether the struct is present.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Nullable<T>(pub(crate) Option<T>);
+
+impl<T: Inspect> Inspect for Nullable<T> {
+    fn content(&self, version: i16) -> Content<'_> {
+        self.0.content(version)
+    }
+}
 
 impl<T: Field> Field for Nullable<T> {
     fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {

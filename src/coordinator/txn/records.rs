@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::base::{ProducerId, TopicPartition};
 use crate::coordinator::entry::StoredRecord;
 use crate::protocol::codec::{self, Field, Malformed, Reader, Writer, message};
+use crate::protocol::inspect::{Content, Inspect};
 
 pub(super) const NO_PRODUCER_ID: ProducerId = ProducerId(-1);
 pub(super) const NO_EPOCH: i16 = -1;
@@ -60,6 +61,12 @@ impl TxnState {
             Self::Prepare { commit } => 3 - u8::from(commit),
             Self::Complete { commit } => 5 - u8::from(commit),
         }
+    }
+}
+
+impl Inspect for TxnState {
+    fn content(&self, _: i16) -> Content<'_> {
+        Content::Integer(self.id().into())
     }
 }
 

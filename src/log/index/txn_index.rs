@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use crate::log::fault::{Fault, WithPath};
 use crate::log::file_cache::{FileCache, LazyFile};
 
-const ENTRY_BYTES: usize = 34;
+pub(crate) const ENTRY_BYTES: usize = 34;
 const VERSION: i16 = 0;
 
 /// An aborted transaction. `last_stable_offset` is the one after its marker was written.
@@ -152,7 +152,8 @@ impl AbortedTxn {
         out
     }
 
-    fn parse(entry: &[u8; ENTRY_BYTES]) -> Option<Self> {
+    /// Decodes an entry of the index; `None` for an unknown version.
+    pub(crate) fn parse(entry: &[u8; ENTRY_BYTES]) -> Option<Self> {
         let (version, fields) = entry.split_first_chunk()?;
         let (fields, _) = fields.as_chunks::<8>();
         let [a, b, c, d] = fields else {

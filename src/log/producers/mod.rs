@@ -14,7 +14,7 @@
 //! - [`snapshot`]: the file that stores the state at an offset
 //! - `log/rebuild_producers.rs`: restores the state from a snapshot and the batches after it
 
-pub(super) mod snapshot;
+pub(crate) mod snapshot;
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -23,10 +23,10 @@ pub(crate) struct StoredProducer {
     pub(crate) txn_first_offset: i64,
 }
 
-const VERSION: i16 = 1;
+pub(crate) const VERSION: i16 = 1;
 /// The size of version and checksum. The checksum covers the bytes after it.
-const PREFIX_BYTES: usize = 6;
-const ENTRY_BYTES: usize = 46;
+pub(crate) const PREFIX_BYTES: usize = 6;
+pub(crate) const ENTRY_BYTES: usize = 46;
 
 /// Writes the snapshot at `offset`, replacing an existing one. Returns its path, because the file
 /// is not synced yet. There is no snapshot at offset 0.
@@ -94,7 +94,8 @@ pub(crate) fn decode_snapshot(bytes: &[u8]) -> Option<Vec<StoredProducer>> {
     entries.iter().map(|entry| decode_entry(entry)).collect()
 }
 
-fn decode_entry(mut rest: &[u8]) -> Option<StoredProducer> {
+/// Decodes the entry of one producer; `None` if it is incomplete.
+pub(crate) fn decode_entry(mut rest: &[u8]) -> Option<StoredProducer> {
     Some(StoredProducer {
         producer_id: i64::from_be_bytes(take(&mut rest)?),
         epoch: i16::from_be_bytes(take(&mut rest)?),

@@ -14,7 +14,7 @@ pub(crate) const LOG_OVERHEAD: usize = 12;
 /// The bytes with the offset, length and magic, which are at the same place in all formats.
 pub(crate) const COMMON_HEADER_LEN: usize = 17;
 /// The position of the first byte that the checksum covers.
-const CRC_START: usize = 21;
+pub(crate) const CRC_START: usize = 21;
 /// The smallest valid length field: a message in format 0 with null key and value.
 const LENGTH_MIN: i32 = 14;
 
@@ -120,7 +120,7 @@ impl BatchHeader {
     }
 
     /// Parses a batch header in format 2 without validating its offsets.
-    fn parse_without_offset_check(bytes: &[u8]) -> Result<Self, BadBatch> {
+    pub(crate) fn parse_without_offset_check(bytes: &[u8]) -> Result<Self, BadBatch> {
         let short = |need| BadBatch::CutShort {
             have: bytes.len(),
             need,
@@ -311,7 +311,8 @@ impl BatchHeader {
 pub(crate) fn add_sequence(sequence: i32, increment: i32) -> i32 {
     match sequence.checked_add(increment) {
         Some(sum) => sum,
-        None => increment - (i32::MAX - sequence) - 1,
+        // The numbers of a damaged batch can both be negative.
+        None => sequence.wrapping_add(increment) & i32::MAX,
     }
 }
 

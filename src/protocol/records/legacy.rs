@@ -66,13 +66,17 @@ impl<'a> LegacyBatch<'a> {
         i32::try_from(self.bytes.len() - LOG_OVERHEAD).expect("a field of 32 bits said so")
     }
 
+    /// The checksum in the batch.
+    pub(crate) fn crc(&self) -> u32 {
+        let stored = self.bytes[..CRC_START].last_chunk();
+        u32::from_be_bytes(*stored.expect("it has a checksum"))
+    }
+
     /// Compares the checksum in the batch with the checksum of its bytes.
     pub(crate) fn check_crc(&self) -> Result<(), BadBatch> {
-        let (head, checked) = self.bytes.split_at(CRC_START);
-        let stored = *head.last_chunk().expect("it has a checksum");
-        let stored = u32::from_be_bytes(stored);
+        let stored = self.crc();
         let mut crc = flate2::Crc::new();
-        crc.update(checked);
+        crc.update(&self.bytes[CRC_START..]);
         match crc.sum() {
             computed if computed == stored => Ok(()),
             computed => Err(BadBatch::Checksum { stored, computed }),
@@ -297,6 +301,13 @@ pub(crate) struct Message<'a> {
 }
 
 impl<'a> Message<'a> {
+    /// The message as a batch of its own, which has its checksum.
+    pub(crate) fn as_batch(&self) -> Option<LegacyBatch<'a>> {
+        let head = MessageHeader::parse(self.bytes.first_chunk()?);
+        let bytes = self.bytes;
+        Some(LegacyBatch { head, bytes })
+    }
+
     /// The key of the message; `None` for null.
     pub(crate) fn key(&self) -> Result<Option<&'a [u8]>, BadMessages> {
         self.bytes_at(self.key_position())

@@ -1,0 +1,226 @@
+//! The text that is printed for the key and the value of a record, and for a control record.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::sync::Arc;
+
+use super::batches::StoredRecord;
+use super::failure::Failure;
+use super::json::Json;
+use crate::coordinator::entry::StoredRecord as _;
+use crate::coordinator::group::records::{GroupRecord, split_version};
+use crate::coordinator::txn::records::Transaction;
+use crate::metadata::record::Record;
+use crate::protocol::codec::{self, Malformed};
+use crate::protocol::inspect::Content;
+use crate::protocol::records::control::ControlRecord;
+use crate::protocol::subscription::PROTOCOL_TYPE;
+use crate::protocol::text::decode_lossy;
+
+/// How the records of a topic are decoded.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Decoder {
+    Plain { key: Plain, value: Plain },
+    Metadata,
+    Offsets,
+    Transactions,
+}
+
+/// Kafka's decoder classes.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Plain {
+    Text,
+    Integer,
+    Long,
+}
+
+/// The key and the value of a record as text; `None` is not printed.
+pub(super) struct Decoded<'a> {
+    pub(super) key: Option<Cow<'a, str>>,
+    pub(super) value: Option<Cow<'a, str>>,
+}
+
+/// A number that is displayed like java.util.OptionalLong.
+pub(super) struct OptionalLong(pub(super) Option<i64>);
+
+impl fmt::Display for OptionalLong {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            Some(number) => write!(f, "OptionalLong[{number}]"),
+            None => f.write_str("OptionalLong.empty"),
+        }
+    }
+}
+
+impl Decoder {
+    /// Decodes a record. A damaged record of an internal topic gets a text that names the damage.
+    pub(super) fn decode<'a>(self, record: &StoredRecord<'a>) -> Result<Decoded<'a>, Failure> {
+        match self {
+            Self::Plain { key, value } => Ok(Decoded {
+                key: key.decode(record.key, record.offset)?,
+                value: value.decode(record.value, record.offset)?,
+            }),
+            Self::Metadata => {
+                let text = metadata_record(record.value.unwrap_or_default())
+                    .unwrap_or_else(|why| format!("Error at {}, skipping. {why}", record.offset));
+                Ok(Decoded {
+                    key: None,
+                    value: Some(text.into()),
+                })
+            }
+            Self::Offsets => coordinator_record(record, group_record),
+            Self::Transactions => coordinator_record(record, transaction_record),
+        }
+    }
+}
+
+impl Plain {
+    fn decode(self, bytes: Option<&[u8]>, offset: i64) -> Result<Option<Cow<'_, str>>, Failure> {
+        let Some(bytes) = bytes else {
+            return Ok(None);
+        };
+        let number = match self {
+            Self::Text => return Ok(Some(decode_lossy(bytes))),
+            Self::Integer => bytes.first_chunk().map(|it| i32::from_be_bytes(*it).into()),
+            Self::Long => bytes.first_chunk().map(|it| i64::from_be_bytes(*it)),
+        };
+        let number: i64 = number.ok_or_else(|| {
+            let message = format!("The record at offset {offset} is too short for its decoder");
+            Failure::exception("java.nio.BufferUnderflowException", message)
+        })?;
+        Ok(Some(number.to_string().into()))
+    }
+}
+
+fn metadata_record(value: &[u8]) -> Result<String, Malformed> {
+    let (record, version) = Record::decode_with_version(value)?;
+    let Content::Struct { name, .. } = record.body().content(version) else {
+        return Err(Malformed::Unknown);
+    };
+    let mut kind = String::new();
+    for letter in name.chars() {
+        if letter.is_ascii_uppercase() && !kind.is_empty() {
+            kind.push('_');
+        }
+        kind.push(letter.to_ascii_uppercase());
+    }
+    let data = Json::new(record.body(), version);
+    Ok(format!(
+        r#"{{"type":"{kind}","version":{version},"data":{data}}}"#
+    ))
+}
+
+/// The JSON of a key and of its value, if it has one; `None` for an unknown type of record.
+type KeyAndValue = Result<Option<(String, Option<String>)>, Malformed>;
+
+fn coordinator_record<'a>(
+    record: &StoredRecord<'a>,
+    decode: fn(&[u8], Option<&[u8]>) -> KeyAndValue,
+) -> Result<Decoded<'a>, Failure> {
+    let offset = record.offset;
+    let key = record.key.ok_or_else(|| {
+        let message = format!(
+            "Failed to decode message at offset {offset} using the specified decoder (message had \
+             a missing key)"
+        );
+        Failure::exception("java.lang.RuntimeException", message)
+    })?;
+    let kind = version_of(Some(key));
+    let (key, value) = match decode(key, record.value) {
+        Ok(Some((key, value))) => {
+            let version = version_of(record.value);
+            let value = value.map_or(Cow::Borrowed("<DELETE>"), |data| {
+                format!(r#"{{"version":"{version}","data":{data}}}"#).into()
+            });
+            (format!(r#"{{"type":"{kind}","data":{key}}}"#), Some(value))
+        }
+        Ok(None) => (
+            format!("Unknown record type {kind} at offset {offset}, skipping."),
+            None,
+        ),
+        Err(why) => (format!("Error at offset {offset}, skipping. {why}"), None),
+    };
+    let key = Some(key.into());
+    Ok(Decoded { key, value })
+}
+
+/// The number with which a key or a value begins.
+fn version_of(bytes: Option<&[u8]>) -> i16 {
+    split_version(bytes.unwrap_or_default()).map_or(0, |(version, _)| version)
+}
+
+fn group_record(key: &[u8], value: Option<&[u8]>) -> KeyAndValue {
+    let Some(record) = GroupRecord::decode(key, value)? else {
+        return Ok(None);
+    };
+    let (key_fields, value_fields) = record.key_and_value();
+    let mut key = Json::new(key_fields, 0).to_string();
+    let mut has_consumers = false;
+    if let GroupRecord::GroupMetadata(_, group) = &record {
+        // The schema of classic groups has another name for the id than those of later groups.
+        key = format!(r#"{{"group":{}}}"#, Json::new(record.group(), 0));
+        has_consumers = group
+            .as_ref()
+            .is_some_and(|it| &*it.protocol_type == PROTOCOL_TYPE);
+    }
+    let value = value_fields.map(|fields| Json::new(fields, version_of(value)));
+    let value = value.map(|json| json.with_consumers(has_consumers).to_string());
+    Ok(Some((key, value)))
+}
+
+/// Decodes a transaction with its partitions in the stored order, which a coordinator changes.
+fn transaction_record(key: &[u8], value: Option<&[u8]>) -> KeyAndValue {
+    let (0, id) = split_version(key)? else {
+        return Ok(None);
+    };
+    let id: Arc<str> = codec::decode(id, 0, false)?;
+    let json = |value: &[u8]| -> Result<String, Malformed> {
+        let (version @ (0 | 1), fields) = split_version(value)? else {
+            return Err(Malformed::Unknown);
+        };
+        let transaction: Transaction = codec::decode(fields, version, version == 1)?;
+        Ok(Json::new(&transaction, version).to_string())
+    };
+    let key = format!(r#"{{"transactionalId":{}}}"#, Json::new(&id, 0));
+    Ok(Some((key, value.map(json).transpose()?)))
+}
+
+pub(super) fn control_record(record: &StoredRecord<'_>) -> Result<String, Failure> {
+    let (key, value) = (
+        record.key.unwrap_or_default(),
+        record.value.unwrap_or_default(),
+    );
+    let control = ControlRecord::read(key, value).map_err(|why| {
+        let offset = record.offset;
+        Failure::corrupt(&format!(
+            "The control record at offset {offset} cannot be read: {why}"
+        ))
+    })?;
+    let version = version_of(record.value);
+    Ok(match control {
+        ControlRecord::EndTransaction {
+            committed,
+            coordinator_epoch,
+        } => {
+            let marker = if committed { "COMMIT" } else { "ABORT" };
+            format!("endTxnMarker: {marker} coordinatorEpoch: {coordinator_epoch}")
+        }
+        ControlRecord::LeaderChange(change) => {
+            format!("LeaderChange: {}", Json::new(&change, version))
+        }
+        ControlRecord::SnapshotHeader {
+            last_contained_log_timestamp: timestamp,
+        } => format!(
+            r#"SnapshotHeader {{"version":{version},"lastContainedLogTimestamp":{timestamp}}}"#
+        ),
+        ControlRecord::SnapshotFooter => format!(r#"SnapshotFooter {{"version":{version}}}"#),
+        ControlRecord::KraftVersion(level) => {
+            format!(r#"KRaftVersion {{"version":{version},"kRaftVersion":{level}}}"#)
+        }
+        ControlRecord::Voters(voters) => {
+            let voters = Json::new(&voters, version);
+            format!(r#"KRaftVoters {{"version":{version},"voters":{voters}}}"#)
+        }
+        ControlRecord::Other(kind) => format!("controlType: UNKNOWN({kind})"),
+    })
+}
