@@ -20,6 +20,10 @@ use crate::protocol::error::ErrorCode;
 /// The id of a broker whose id is not known yet.
 const BOOTSTRAP_ID: i32 = -1;
 
+/// The types of keys in FindCoordinator.
+const GROUP_KEY: i8 = 0;
+const TRANSACTION_KEY: i8 = 1;
+
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
@@ -301,8 +305,25 @@ impl Cluster {
         &mut self,
         group_id: &str,
     ) -> Result<Result<i32, ErrorCode>, ClientError> {
-        let key = StrBytes::from_string(group_id.to_owned());
-        let request = FindCoordinatorRequest::default().with_coordinator_keys(vec![key]);
+        self.coordinator(GROUP_KEY, group_id).await
+    }
+
+    /// Like [`Self::group_coordinator`], for a transactional id.
+    pub(crate) async fn transaction_coordinator(
+        &mut self,
+        transactional_id: &str,
+    ) -> Result<Result<i32, ErrorCode>, ClientError> {
+        self.coordinator(TRANSACTION_KEY, transactional_id).await
+    }
+
+    async fn coordinator(
+        &mut self,
+        key_type: i8,
+        key: &str,
+    ) -> Result<Result<i32, ErrorCode>, ClientError> {
+        let request = FindCoordinatorRequest::default()
+            .with_key_type(key_type)
+            .with_coordinator_keys(vec![StrBytes::from_string(key.to_owned())]);
         let deadline = clock::now() + self.options.api_timeout;
         loop {
             let response = self.call(Target::Any, &request).await?;

@@ -145,6 +145,23 @@ impl Exception {
         &self.message
     }
 
+    pub(super) fn class(&self) -> &str {
+        &self.class
+    }
+
+    /// Whether a request has failed, and not the setup of the client or the tool itself.
+    pub(super) fn is_of_request(&self) -> bool {
+        self.class.starts_with("org.apache.kafka.common.errors.")
+    }
+
+    /// The message that reaches the `main` of a tool. The error of a request is wrapped on its way.
+    pub(super) fn outer_message(&self) -> String {
+        match self.is_of_request() {
+            true => self.to_string(),
+            false => self.message.clone(),
+        }
+    }
+
     /// Whether the exception stands for this error code.
     pub(super) fn is(&self, code: ErrorCode) -> bool {
         self.class == Self::from_code(code.code(), None).class

@@ -27,11 +27,14 @@ mod configs;
 mod console_consumer;
 mod console_producer;
 mod consumer_groups;
+mod delete_records;
 mod dump_log;
 mod exception;
 mod figure;
 mod get_offsets;
+mod groups;
 mod leaders;
+mod log_dirs;
 mod names;
 mod offsets;
 mod options;
@@ -40,14 +43,11 @@ mod record_format;
 mod sampling;
 mod session;
 mod signals;
-#[cfg_attr(
-    not(test),
-    expect(dead_code, reason = "only `storage` has sub-commands so far")
-)]
 pub(crate) mod subcommands;
 mod tool;
 pub(crate) mod top;
 mod topics;
+mod transactions;
 mod units;
 mod values;
 
@@ -61,6 +61,10 @@ pub(crate) const TOOLS: &[Tool] = &[
     console_producer::TOOL,
     console_consumer::TOOL,
     consumer_groups::TOOL,
+    groups::TOOL,
+    transactions::TOOL,
+    delete_records::TOOL,
+    log_dirs::TOOL,
     dump_log::TOOL,
     get_offsets::TOOL,
     broker_api_versions::TOOL,

@@ -121,6 +121,10 @@ impl Argument {
     }
 
     /// Requires exactly one of the arguments of a list that have this mark.
+    #[cfg_attr(
+        not(test),
+        expect(dead_code, reason = "no tool has such arguments yet")
+    )]
     pub(crate) const fn one_of(mut self) -> Self {
         self.presence = Presence::OneOf;
         self

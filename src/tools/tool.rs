@@ -35,7 +35,6 @@ impl Tool {
     }
 
     /// A tool that Kafka parses with argparse4j.
-    #[expect(dead_code, reason = "only `storage` has sub-commands so far")]
     pub(super) const fn with_subcommands(
         name: &'static str,
         parser: Parser,

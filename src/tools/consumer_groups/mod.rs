@@ -27,6 +27,7 @@ use std::process::ExitCode;
 
 use self::arguments::{check, number};
 use self::failure::{Failure, print_failure};
+pub(super) use self::requests::list_groups_of_all_brokers;
 use super::options::{OptionSpec, Options, Syntax};
 use super::output::{print_error, print_line};
 use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};

@@ -161,7 +161,8 @@ pub(super) async fn list_groups(
     Ok(groups.into_values().collect())
 }
 
-async fn list_groups_of_all_brokers(
+/// The response of each broker. Waits while a coordinator is loading.
+pub(in crate::tools) async fn list_groups_of_all_brokers(
     cluster: &mut Cluster,
     mut request: ListGroupsRequest,
 ) -> Result<Vec<ListGroupsResponse>, Exception> {

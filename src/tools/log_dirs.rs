@@ -1,0 +1,201 @@
+//! `barnabas log-dirs`: prints the replicas in the log directories of brokers, as
+//! `kafka-log-dirs.sh`.
+
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+
+use kafka_protocol::messages::DescribeLogDirsRequest;
+use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
+use serde::Serialize;
+
+use super::exception::Exception;
+use super::options::{OptionSpec, Options, Syntax};
+use super::output::{print_error, print_line};
+use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
+use super::tool::Tool;
+use crate::client::{Cluster, Target};
+use crate::protocol::error::ErrorCode;
+
+pub(crate) const TOOL: Tool = Tool::with_options(
+    "log-dirs",
+    Syntax {
+        purpose: "This tool helps to query log directory usage on the specified brokers.",
+        options: &[
+            BOOTSTRAP_SERVER,
+            COMMAND_CONFIG,
+            OptionSpec::flag(
+                "describe",
+                "REQUIRED: print the log directories with the size of each replica, as JSON.",
+            ),
+            OptionSpec::with_value(
+                "broker-list",
+                "String: broker ids",
+                "The brokers, separated by commas. Without it, all brokers are described.",
+            ),
+            OptionSpec::with_value(
+                "topic-list",
+                "String: topics",
+                "The topics, separated by commas. Without it, all topics are listed.",
+            ),
+        ],
+    },
+    |options| Box::pin(run(options)),
+);
+
+// The fields of these structs are in the order of Kafka's output.
+#[derive(Serialize)]
+struct Description {
+    brokers: Vec<Broker>,
+    version: i32,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Broker {
+    broker: i32,
+    log_dirs: Vec<Directory>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Directory {
+    partitions: Vec<Replica>,
+    /// The class of an exception.
+    error: Option<String>,
+    log_dir: String,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Replica {
+    partition: String,
+    size: i64,
+    offset_lag: i64,
+    is_future: bool,
+}
+
+async fn run(options: Options) -> ExitCode {
+    if let Err(exit_code) = options.require(&[BOOTSTRAP_SERVER.name, "describe"]) {
+        return exit_code;
+    }
+    match execute(&options).await {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            print_error(error.outer_message());
+            ExitCode::FAILURE
+        }
+    }
+}
+
+async fn execute(options: &Options) -> Result<(), Exception> {
+    let list = |name| {
+        let items = options.value(name).unwrap_or_default().split(',');
+        items.filter(|item| !item.is_empty())
+    };
+    let properties = ClientProperties::read(options.value(COMMAND_CONFIG.name))?;
+    let chosen: Result<_, _> = list("broker-list").map(parse_id).collect();
+    let (chosen, topics) = (chosen?, list("topic-list").collect());
+    let servers = options.value(BOOTSTRAP_SERVER.name).unwrap_or_default();
+    let mut cluster = properties.connect(servers, "log-dirs-tool").await?;
+    let ids = select_brokers(chosen, cluster.brokers().keys().copied().collect())?;
+
+    print_line("Querying brokers for log directories information");
+    let mut brokers = Vec::new();
+    for id in &ids {
+        brokers.push(describe_broker(&mut cluster, *id, &topics).await?);
+    }
+    let ids = with_commas(ids.iter());
+    print_line(format_args!(
+        "Received log directory information from brokers {ids}"
+    ));
+    let description = Description {
+        brokers,
+        version: 1,
+    };
+    print_line(serde_json::to_string(&description).expect("all keys are strings"));
+    Ok(())
+}
+
+fn parse_id(text: &str) -> Result<i32, Exception> {
+    text.parse().map_err(|_| {
+        let message = format!("For input string: \"{text}\"");
+        Exception::new("java.lang.NumberFormatException", message)
+    })
+}
+
+fn select_brokers(chosen: BTreeSet<i32>, all: BTreeSet<i32>) -> Result<BTreeSet<i32>, Exception> {
+    if !chosen.is_subset(&all) {
+        return Err(Exception::illegal_argument(format!(
+            "ERROR: The given brokers do not exist from --broker-list: {}. Current existent \
+             brokers: {}",
+            with_commas(chosen.difference(&all)),
+            with_commas(all.iter()),
+        )));
+    }
+    Ok(if chosen.is_empty() { all } else { chosen })
+}
+
+fn with_commas<'a>(ids: impl Iterator<Item = &'a i32>) -> String {
+    ids.map(i32::to_string).collect::<Vec<_>>().join(",")
+}
+
+async fn describe_broker(
+    cluster: &mut Cluster,
+    id: i32,
+    topics: &BTreeSet<&str>,
+) -> Result<Broker, Exception> {
+    let request = DescribeLogDirsRequest::default().with_topics(None);
+    let response = cluster.call(Target::Broker(id), &request).await?;
+    Exception::check(response.error_code, None)?;
+    if response.results.is_empty() {
+        // Versions before 3 have no error code, and refuse a request in this way.
+        let code = ErrorCode::ClusterAuthorizationFailed.code();
+        return Err(Exception::from_code(code, None));
+    }
+    let directories = response.results.iter();
+    let mut log_dirs: Vec<_> = directories.map(|it| directory(it, topics)).collect();
+    log_dirs.sort_by(|a, b| a.log_dir.cmp(&b.log_dir));
+    Ok(Broker {
+        broker: id,
+        log_dirs,
+    })
+}
+
+/// A directory with the replicas of some topics, or of all if `topics` is empty.
+fn directory(result: &DescribeLogDirsResult, topics: &BTreeSet<&str>) -> Directory {
+    let listed = result.topics.iter();
+    let listed = listed.filter(|topic| topics.is_empty() || topics.contains(topic.name.as_str()));
+    let mut replicas: Vec<_> = listed
+        .flat_map(|topic| topic.partitions.iter().map(|it| (topic.name.as_str(), it)))
+        .collect();
+    replicas.sort_by_key(|(topic, replica)| (*topic, replica.partition_index));
+    let replicas = replicas.into_iter().map(|(topic, replica)| Replica {
+        partition: format!("{topic}-{}", replica.partition_index),
+        size: replica.partition_size,
+        offset_lag: replica.offset_lag,
+        is_future: replica.is_future_key,
+    });
+    let error = Exception::check(result.error_code, None).err();
+    Directory {
+        partitions: replicas.collect(),
+        error: error.map(|error| error.class().to_owned()),
+        log_dir: result.log_dir.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tools::names::string;
+
+    #[test]
+    fn a_failed_directory_has_the_class_of_its_error() {
+        let failed = DescribeLogDirsResult::default()
+            .with_error_code(ErrorCode::KafkaStorageError.code())
+            .with_log_dir(string("/a \"b\""));
+        assert_eq!(
+            serde_json::to_string(&directory(&failed, &BTreeSet::new())).unwrap(),
+            r#"{"partitions":[],"error":"org.apache.kafka.common.errors.KafkaStorageException","logDir":"/a \"b\""}"#
+        );
+    }
+}

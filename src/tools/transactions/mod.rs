@@ -1,0 +1,47 @@
+//! `barnabas transactions`: describes transactions and producers, and finds and aborts hanging
+//! transactions, as `kafka-transactions.sh`.
+//!
+//! - `arguments`: the sub-commands and their arguments.
+//! - `coordinators`: requests to transaction coordinators.
+//! - `partitions`: requests to the replicas of partitions.
+//! - `report`: tables, and the messages of failures.
+//! - `describe`: `list`, `describe` and `describe-producers`.
+//! - `hanging`: `find-hanging`.
+//! - `abort`: `abort` and `forceTerminateTransaction`.
+
+mod abort;
+mod arguments;
+mod coordinators;
+mod describe;
+mod hanging;
+mod partitions;
+mod report;
+
+use std::process::ExitCode;
+
+use self::arguments::PARSER;
+use super::output::print_error;
+use super::subcommands::Call;
+use super::tool::Tool;
+
+pub(crate) const TOOL: Tool =
+    Tool::with_subcommands("transactions", PARSER, |call| Box::pin(run(call)));
+
+async fn run(call: Call) -> ExitCode {
+    let ended = match call.command.name {
+        "list" => describe::list(&call).await,
+        "describe" => describe::transaction(&call).await,
+        "describe-producers" => describe::producers(&call).await,
+        "find-hanging" => hanging::find(&call).await,
+        "abort" => abort::abort(&call).await,
+        "forceTerminateTransaction" => abort::terminate(&call).await,
+        other => unreachable!("the parser has no command {other}"),
+    };
+    match ended {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(message) => {
+            print_error(message);
+            ExitCode::FAILURE
+        }
+    }
+}
