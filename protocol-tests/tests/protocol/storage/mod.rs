@@ -1,6 +1,7 @@
 //! Logs and log directories: crashes, retention, compaction and Kafka's file format.
 
 mod acknowledged_records_survive_kills;
+mod built_in_dump_log_matches_kafka;
 mod compaction_matches_kafka;
 mod deleted_files_are_closed;
 mod kafka_dump_log_finds_no_error;
