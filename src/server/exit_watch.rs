@@ -17,10 +17,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use tokio::io::AsyncReadExt;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use tracing::info;
+use tracing::{debug, info};
 
 use super::authentication::NodeSasl;
 use super::parts::NodeParts;
@@ -48,9 +49,11 @@ const RETRY_DELAY_MIN: Duration = Duration::from_millis(5);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 /// The time after which a broker that cannot be watched is logged.
 const NOTICE_DELAY: Duration = Duration::from_secs(5);
-/// The delays before the attempts to be refused. An ending process closes its sockets one by one.
-const REFUSAL_DELAYS_MS: [u64; 4] = [0, 2, 10, 50];
-/// How long the fencing waits for a port to refuse, and then for the other brokers to respond.
+/// The number of attempts to be refused, and their time limit. An ending process closes its sockets
+/// one by one, and may wait for a processor in between.
+const REFUSAL_ATTEMPTS: usize = 4;
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the fencing waits for the other brokers to respond.
 const CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Watches all unfenced brokers of other processes until the node stops.
@@ -155,7 +158,8 @@ impl Watcher {
         loop {
             match self.connect_directly(broker).await {
                 Ok(mut connection) => {
-                    let ([_, address], opened) = (connection.ends(), clock::now());
+                    let ([local, address], opened) = (connection.ends(), clock::now());
+                    debug!(broker = broker.id.0, %local, "a connection would show the exit of a broker");
                     if connection.closed().await && refuses_connections(address).await {
                         return;
                     }
@@ -251,14 +255,15 @@ impl Watcher {
 /// Whether no process listens at an address. Its host name may already stand for another one.
 async fn refuses_connections(address: SocketAddr) -> bool {
     let attempts = async {
-        for delay_ms in REFUSAL_DELAYS_MS {
-            clock::sleep(Duration::from_millis(delay_ms)).await;
-            let connected = net::connect(&address.ip().to_string(), address.port()).await;
-            if connected.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
-                return true;
+        for _ in 0..REFUSAL_ATTEMPTS {
+            match net::connect(&address.ip().to_string(), address.port()).await {
+                Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => return true,
+                // The kernel resets the connections that a listener has not accepted when it closes.
+                Ok(mut stream) => drop(stream.read(&mut [0]).await),
+                Err(_) => {}
             }
         }
         false
     };
-    timeout(CHECK_TIMEOUT, attempts).await.unwrap_or(false)
+    timeout(REFUSAL_TIMEOUT, attempts).await.unwrap_or(false)
 }
