@@ -175,6 +175,8 @@ const PURE_MODULES: &[&str] = &[
     "machine/mod.rs",
     "protocol/codec.rs",
     "protocol/error.rs",
+    "quorum/addresses.rs",
+    "quorum/changes/rules.rs",
     "quorum/election",
     "quorum/storage/eligibility.rs",
     "replica/replication/fetch_state.rs",

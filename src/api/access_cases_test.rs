@@ -306,6 +306,10 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
             ["READ topic t"] => [TopicAuthorizationFailed];
         UnregisterBrokerRequest: UnregisterBrokerRequest::default();
             ["ALTER cluster"] => [ClusterAuthorizationFailed];
+        AddRaftVoterRequest: AddRaftVoterRequest::default();
+            ["ALTER cluster"] => [ClusterAuthorizationFailed];
+        RemoveRaftVoterRequest: RemoveRaftVoterRequest::default();
+            ["ALTER cluster"] => [ClusterAuthorizationFailed];
         AllocateProducerIdsRequest: AllocateProducerIdsRequest::default();
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
         AlterPartitionRequest: AlterPartitionRequest::default();

@@ -162,6 +162,12 @@ impl TestBroker {
             node: common.clone(),
             active: start_controller(&quorum).await,
             applied: common.metadata.clone(),
+            route: ControllerRoute {
+                node_id: NODE_ID,
+                location: quorum.location(),
+                connector: NodeConnector::new("CONTROLLER", None),
+                local: None,
+            },
         });
         let route = ControllerRoute {
             node_id: NODE_ID,

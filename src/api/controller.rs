@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
 
 use super::context::{NodeContext, NodeServices, wait_until_applied};
+use crate::client::ControllerRoute;
 use crate::controller::Controller;
 use crate::controller::requests::Audited;
 use crate::machine::handle::{Handle, SendError};
@@ -22,6 +23,8 @@ pub(crate) struct ControllerServices {
     pub(crate) active: ActiveController,
     /// The metadata that the options and the broker of this node have applied.
     pub(crate) applied: watch::Receiver<PublishedImage>,
+    /// The way to the next leader, for a request that ends the leadership of this node.
+    pub(crate) route: ControllerRoute,
 }
 
 /// How a request has reached the controller.

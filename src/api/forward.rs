@@ -13,9 +13,10 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Encodable, Request};
 use tracing::warn;
 
-use super::context::{RequestContext, wait_until_applied};
+use super::context::{NodeContext, RequestContext, wait_until_applied};
 use super::serve::Reply;
 use super::text::to_str_bytes;
+use crate::client::ControllerChannel;
 use crate::client::encoding::{decode_response, encode_request};
 use crate::os::clock;
 use crate::os::node_denial::NodeDenialLog;
@@ -80,14 +81,31 @@ impl RequestContext {
         request: &R,
         version: i16,
     ) -> Result<R::Response, Refusal> {
+        self.forward_on(&self.broker.controller, request, version)
+            .await
+    }
+}
+
+impl NodeContext {
+    /// The same on any channel to the active controller.
+    pub(super) async fn forward_on<R: Request>(
+        &self,
+        channel: &ControllerChannel,
+        request: &R,
+        version: i16,
+    ) -> Result<R::Response, Refusal> {
         let mut bytes = BytesMut::new();
         encode_request(request, version, 0, self.client_id.clone(), &mut bytes)
             .map_err(|error| self.not_forwarded(&error))?;
-        let response = self.send_envelope(bytes.freeze()).await?;
+        let response = self.send_envelope(channel, bytes.freeze()).await?;
         decode_response::<R>(response, version, 0).map_err(|error| self.not_forwarded(&error))
     }
 
-    async fn send_envelope(&self, request: Bytes) -> Result<Bytes, Refusal> {
+    async fn send_envelope(
+        &self,
+        channel: &ControllerChannel,
+        request: Bytes,
+    ) -> Result<Bytes, Refusal> {
         let host = match self.session.peer.ip().to_canonical() {
             IpAddr::V4(address) => address.octets().to_vec(),
             IpAddr::V6(address) => address.octets().to_vec(),
@@ -98,7 +116,7 @@ impl RequestContext {
             .with_client_host_address(host.into());
         let response = tokio::select! {
             biased;
-            response = self.broker.controller.call(&envelope, FORWARDING_TIMEOUT) => response.ok(),
+            response = channel.call(&envelope, FORWARDING_TIMEOUT) => response.ok(),
             () = self.node.shutdown.stopped(), if !self.node.quorum.is_only_voter() => None,
         };
         let response = response.ok_or(ErrorCode::RequestTimedOut)?;

@@ -1,15 +1,16 @@
 //! The refusals of requests whose response has one error code, and perhaps a message, for all.
 
 use kafka_protocol::messages::{
-    AddOffsetsToTxnRequest, AllocateProducerIdsRequest, AlterPartitionRequest, ApiVersionsRequest,
-    AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest,
-    ConsumerGroupHeartbeatRequest, ControllerRegistrationRequest, DescribeAclsRequest,
-    DescribeClusterRequest, DescribeDelegationTokenRequest, EndTxnRequest, EnvelopeRequest,
-    ExpireDelegationTokenRequest, FetchSnapshotRequest, GetTelemetrySubscriptionsRequest,
-    HeartbeatRequest, LeaveGroupRequest, ListConfigResourcesRequest, ListGroupsRequest,
-    ListTransactionsRequest, OffsetDeleteRequest, PushTelemetryRequest,
-    RenewDelegationTokenRequest, SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest,
-    UnregisterBrokerRequest, UpdateFeaturesRequest,
+    AddOffsetsToTxnRequest, AddRaftVoterRequest, AllocateProducerIdsRequest, AlterPartitionRequest,
+    ApiVersionsRequest, AssignReplicasToDirsRequest, BrokerHeartbeatRequest,
+    BrokerRegistrationRequest, ConsumerGroupHeartbeatRequest, ControllerRegistrationRequest,
+    DescribeAclsRequest, DescribeClusterRequest, DescribeDelegationTokenRequest, EndTxnRequest,
+    EnvelopeRequest, ExpireDelegationTokenRequest, FetchSnapshotRequest,
+    GetTelemetrySubscriptionsRequest, HeartbeatRequest, LeaveGroupRequest,
+    ListConfigResourcesRequest, ListGroupsRequest, ListTransactionsRequest, OffsetDeleteRequest,
+    PushTelemetryRequest, RemoveRaftVoterRequest, RenewDelegationTokenRequest,
+    SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest, UnregisterBrokerRequest,
+    UpdateFeaturesRequest,
 };
 use kafka_protocol::protocol::Request;
 
@@ -33,6 +34,7 @@ macro_rules! refusals {
 
 refusals! {
     AddOffsetsToTxnRequest;
+    AddRaftVoterRequest with error_message;
     AllocateProducerIdsRequest;
     AlterPartitionRequest;
     ApiVersionsRequest;
@@ -56,6 +58,7 @@ refusals! {
     ListTransactionsRequest;
     OffsetDeleteRequest;
     PushTelemetryRequest;
+    RemoveRaftVoterRequest with error_message;
     RenewDelegationTokenRequest;
     SaslAuthenticateRequest with error_message;
     SaslHandshakeRequest;

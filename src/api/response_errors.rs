@@ -41,6 +41,7 @@ error_paths! {
     AddPartitionsToTxnResponse: error_code,
         results_by_topic_v3_and_below.results_by_partition.partition_error_code,
         results_by_transaction.topic_results.results_by_partition.partition_error_code;
+    AddRaftVoterResponse: error_code;
     AllocateProducerIdsResponse: error_code;
     AlterClientQuotasResponse: entries.error_code;
     AlterConfigsResponse: responses.error_code;
@@ -103,6 +104,7 @@ error_paths! {
     OffsetForLeaderEpochResponse: topics.partitions.error_code;
     ProduceResponse: responses.partition_responses.error_code;
     PushTelemetryResponse: error_code;
+    RemoveRaftVoterResponse: error_code;
     RenewDelegationTokenResponse: error_code;
     SaslAuthenticateResponse: error_code;
     SaslHandshakeResponse: error_code;

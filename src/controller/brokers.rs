@@ -116,7 +116,7 @@ impl ControllerState {
         let has_its_clean_shutdown = request.previous_broker_epoch == earlier.epoch;
         // The earlier process was the only controller, and the new one has taken over its log.
         let is_the_quorum = request.incarnation_id == self.settings.incarnation_id
-            && self.settings.voters.is_empty();
+            && self.settings.started_as_only_voter;
         holds_its_lock || has_its_clean_shutdown || is_the_quorum
     }
 

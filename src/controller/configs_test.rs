@@ -111,6 +111,7 @@ fn invalid_feature_updates_get_the_error_messages_of_kafka() {
         cluster.send(UpdateFeatures {
             updates,
             validate_only: false,
+            other_voters: Vec::new(),
             has_identified_voters: true,
         })
     };

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::NodeId;
 use crate::config::order;
 use crate::metadata::image::brokers::SupportedLevels;
 use crate::metadata::image::features::{
@@ -62,7 +63,7 @@ impl ControllerState {
         order::sort_like_kafka(&mut updates, |update| &update.name);
         let mut records = Vec::new();
         for update in &updates {
-            let updated = self.update_feature(update, &updates, request.has_identified_voters);
+            let updated = self.update_feature(update, &updates, request);
             records.extend(updated.map_err(|why| {
                 let message = format!(
                     "The update failed for all features since the following feature had an error: \
@@ -80,7 +81,7 @@ impl ControllerState {
         &self,
         update: &FeatureUpdate,
         all: &[&FeatureUpdate],
-        has_identified_voters: bool,
+        request: &UpdateFeatures,
     ) -> Result<Vec<Record>, String> {
         let (name, level) = (update.name.as_str(), update.level);
         let invalid = |why: &str| {
@@ -94,7 +95,7 @@ impl ControllerState {
         if level < 0 {
             return invalid("A feature version cannot be less than 0.");
         }
-        if let Some(why) = self.unsupported_level_error(name, level) {
+        if let Some(why) = self.unsupported_level_error(name, level, &request.other_voters) {
             return invalid(&why);
         }
         let current = self.finalized_level(name);
@@ -111,7 +112,7 @@ impl ControllerState {
             check_metadata_version(current, update)?;
         } else if name == KRAFT_VERSION && level < current {
             return invalid("Can't downgrade the version of this feature.");
-        } else if name == KRAFT_VERSION && level > current && !has_identified_voters {
+        } else if name == KRAFT_VERSION && level > current && !request.has_identified_voters {
             return Err(format!(
                 "Invalid upgrade of {name} to KRAFT_VERSION_{level} because not all of the voters \
                  support it"
@@ -181,7 +182,7 @@ impl ControllerState {
 
     /// Returns an error message if a registered broker or controller does not support this level of
     /// the feature.
-    fn unsupported_level_error(&self, name: &str, level: i16) -> Option<String> {
+    fn unsupported_level_error(&self, name: &str, level: i16, voters: &[NodeId]) -> Option<String> {
         let own = SUPPORTED_FEATURES.iter().find(|(known, _)| *known == name);
         let own = own.map_or(DISABLED, |(_, levels)| *levels);
         let id = self.settings.node_id;
@@ -205,7 +206,7 @@ impl ControllerState {
             return Some(why);
         }
         let known = |voter| voter == id || self.image.controllers.registration(voter).is_some();
-        let missing = self.settings.voters.iter().find(|voter| !known(**voter))?;
+        let missing = voters.iter().find(|voter| !known(**voter))?;
         Some(format!(
             "controller {missing} has not registered, and may not support this feature"
         ))

@@ -28,6 +28,7 @@ fn updates(
     let request = UpdateFeatures {
         updates: updates.collect(),
         validate_only: false,
+        other_voters: Vec::new(),
         has_identified_voters: true,
     };
     cluster.send(request).map_err(|refusal| {

@@ -266,6 +266,8 @@ pub(crate) struct QuotaAlteration {
 pub(crate) struct UpdateFeatures {
     pub(crate) updates: Vec<FeatureUpdate>,
     pub(crate) validate_only: bool,
+    /// The voters beside this node, which must be registered before a level is raised.
+    pub(crate) other_voters: Vec<NodeId>,
     /// Whether the quorum has the directory id of every voter, which kraft.version 1 records.
     pub(crate) has_identified_voters: bool,
 }

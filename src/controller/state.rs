@@ -23,8 +23,8 @@ pub(crate) struct ControllerSettings {
     /// The id of this process, with which its broker registers.
     pub(crate) incarnation_id: Uuid,
     pub(crate) cluster_id: String,
-    /// The other voters of the quorum, which must be registered before a feature level is raised.
-    pub(crate) voters: Vec<NodeId>,
+    /// Whether this node was the only voter when its process started.
+    pub(crate) started_as_only_voter: bool,
     pub(crate) session_timeout: Duration,
     /// The option `broker.exit.detection.enable`.
     pub(crate) detects_exits: bool,

@@ -66,7 +66,7 @@ pub(crate) fn test_settings() -> Arc<ControllerSettings> {
         incarnation_id: Uuid::ONE,
         node_id: NodeId(100),
         cluster_id: "a-cluster".to_owned(),
-        voters: vec![NodeId(100)],
+        started_as_only_voter: false,
         session_timeout: secs(9),
         detects_exits: true,
         num_partitions: 1,

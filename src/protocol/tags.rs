@@ -28,6 +28,10 @@ pub(crate) const PROCESS_CHECK: i32 = 1000;
 /// 1 if the node has contact with an active controller and 0 otherwise.
 pub(crate) const HAS_QUORUM: i32 = 1001;
 
+/// In the partition of a controller's Fetch request for the metadata log, without content. In the
+/// response: the Raft index of the records, and the origin of the log.
+pub(crate) const LEADER_LOG: i32 = 1000;
+
 /// In a marker of WriteTxnMarkers, without content: the marker has the epoch of the producer's next
 /// transaction. A copy that arrives late must not end that one.
 pub(crate) const HAS_NEXT_EPOCH: i32 = 1000;

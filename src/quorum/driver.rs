@@ -1,4 +1,4 @@
-//! The quorum thread. It opens the log, runs a voter on a controller and an observer on other nodes,
+//! The quorum thread. It opens the log, runs openraft on a controller and an observer on a broker,
 //! and closes the log.
 //!
 //! The quorum has its own thread and runtime, so that client traffic cannot delay its heartbeats.
@@ -14,7 +14,7 @@ use super::observer::observer_log::ObserverLog;
 use super::raft::voter;
 use super::rpc::peers::VoterTransport;
 use super::settings::Settings;
-use super::shared::{ElectedLeader, LeaderAndEpoch, Shared};
+use super::shared::{CurrentVoters, ElectedLeader, LeaderAndEpoch, Shared};
 use super::storage::flusher::Flusher;
 use super::storage::open::{self, OpenedLog};
 use super::storage::state_files::ElectionState;
@@ -44,7 +44,7 @@ pub(super) async fn run_quorum(start: ThreadInputs) {
             return;
         }
     };
-    match start.settings.is_voter {
+    match start.settings.is_controller {
         true => Box::pin(run_voter(start, &shared, loader, election)).await,
         false => Box::pin(run_observer(start, &shared, loader)).await,
     }
@@ -91,12 +91,15 @@ pub(super) fn build_shared_state(
     if let Some((id, content)) = &opened.snapshot {
         loader.load_snapshot(*id, content)?;
     }
+    let voters = CurrentVoters::of(&opened.log, &opened.voter_state, settings);
     let shared = Shared {
         settings: settings.clone(),
         disk,
         flusher: Flusher::start().context("start a thread for", &opened.dir)?,
         dir: opened.dir,
         kraft_version: opened.log.voter_history().shared_kraft_version(),
+        voters: watch::Sender::new(voters),
+        addresses: Default::default(),
         log: opened.log.into(),
         voter_state: opened.voter_state.into(),
         images,

@@ -57,11 +57,6 @@ pub(crate) enum Fault {
          up, move __cluster_metadata-0 out of the data directory"
     )]
     Diverged { offset: i64, applied: i64 },
-    #[error(
-        "this controller is not among the voters, and this release adds none at run time: set \
-         controller.quorum.voters, or format all controllers with --initial-controllers"
-    )]
-    NotVoter,
     #[error("the metadata quorum stopped")]
     Consensus {
         source: Box<dyn Error + Send + Sync>,

@@ -6,14 +6,12 @@ use std::io;
 use bytes::Bytes;
 
 use super::fault::{Fault, IoContext};
+use super::rpc::wire::{self, LeaderLog};
+use super::settings::FETCH_BYTES_MAX;
 use super::storage::snapshot::{self, SnapshotId};
 use super::view::QuorumView;
 use crate::base::{DirectoryId, NodeId};
 use crate::os::disk::OpenMode;
-
-/// The most bytes in one response, unless a single batch is larger
-/// (KafkaRaftClient.MAX_FETCH_SIZE_BYTES).
-pub(crate) const FETCH_BYTES_MAX: i32 = 8 << 20;
 
 /// What an observer needs next.
 #[derive(Debug, PartialEq, Eq)]
@@ -47,6 +45,18 @@ impl QuorumView {
         }
         let records = self.read_committed(offset, FETCH_BYTES_MAX as usize)?;
         Ok(FetchedLog::Records(records.unwrap_or_default()))
+    }
+
+    /// Describes the Raft log at an offset for a controller that fetches. This may wait for the disk.
+    pub(crate) fn describe_log_at(&self, offset: i64) -> Bytes {
+        let index = self.shared.log.lock().index_of_offset(offset);
+        let origin = self.shared.voter_state.lock().origin();
+        wire::encode_response(&LeaderLog {
+            index: index.cast_signed(),
+            rebuilds: origin.rebuilds,
+            origin: origin.id,
+            kraft_version: self.kraft_version(),
+        })
     }
 
     /// Reads a part of a snapshot, and returns it with the size of the whole; `None` if there is no

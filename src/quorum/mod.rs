@@ -10,14 +10,16 @@
 //! - `metadata_loader`: applies committed batches to the image
 //! - `progress`: how far other nodes have copied the log
 //! - `contact`: the times of the last contact with a leader, and of commits
+//! - `addresses`: chooses among the addresses of a voter
 //! - `shared`: the open log and the published values, which the running parts share
 //! - `rpc/`: the requests between voters
 //! - `election/`: when a voter stands for election or resigns
-//! - `raft/`: a voter, which runs openraft
-//! - `observer/`: a broker, which fetches the log
+//! - `observer/`: fetches the log, on a node that is no voter
+//! - `raft/`: a controller, which runs openraft
 //! - `view`: what the rest of the node can read and ask
 //! - `fetches`: serves the log to brokers
-//! - `driver`: the thread that runs a voter or an observer
+//! - `changes/`: adds, removes and moves voters
+//! - `driver`: the thread that runs the part of a controller or of a broker
 //! - `repair/`: reads and replaces the log of a stopped node
 //!
 //! ```text
@@ -27,6 +29,8 @@
 //!     └── leader and image  <─ metadata_loader <─ state_machine <─ committed batches
 //! ```
 
+mod addresses;
+mod changes;
 mod contact;
 mod driver;
 mod election;
@@ -64,15 +68,17 @@ use crate::os::tasks::{self, Tasks};
 use driver::ThreadInputs;
 use fault::IoContext;
 
+pub(crate) use changes::requested::ChangeOutcome;
+pub(crate) use changes::rules::{VoterChange, VoterKey};
 pub(crate) use contact::LeaderContact;
 pub(crate) use fault::Fault;
-pub(crate) use fetches::{FETCH_BYTES_MAX, FetchedLog};
+pub(crate) use fetches::FetchedLog;
 pub(crate) use metadata_loader::{ImageUpdate, ImageUpdates, PublishedImage};
 pub(crate) use progress::ReplicaProgress;
 pub(crate) use repair::copy::MetadataCopy;
 pub(crate) use repair::rebuild::{Rebuild, spans_rebuild};
 pub(crate) use rpc::peers::VoterTransport;
-pub(crate) use settings::{Retention, Settings, Timeouts};
+pub(crate) use settings::{FETCH_BYTES_MAX, Retention, Settings, Timeouts};
 pub(crate) use stats::QuorumCounts;
 pub(crate) use storage::snapshot::{
     SnapshotId, read_bootstrap_records, write_bootstrap_records, write_initial_voters,

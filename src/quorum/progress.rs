@@ -24,7 +24,7 @@ pub(crate) struct ReplicaProgress {
     pub(crate) last_caught_up_ms: i64,
 }
 
-/// The brokers that have fetched lately, with the time of their last fetch.
+/// The nodes that have fetched lately, with the time of their last fetch.
 #[derive(Debug, Default)]
 pub(super) struct Observers(BTreeMap<NodeId, (Instant, ReplicaProgress)>);
 
@@ -56,6 +56,10 @@ impl Observers {
             },
         };
         self.0.insert(id, (clock::now(), progress));
+    }
+
+    pub(super) fn fetch_offset(&self, id: NodeId) -> Option<i64> {
+        self.0.get(&id).map(|(_, it)| it.log_end_offset)
     }
 
     pub(super) fn progress(&mut self) -> Vec<ReplicaProgress> {

@@ -599,6 +599,7 @@ async fn a_journal_accepts_appends_only_in_its_own_leader_epoch() {
         epoch: 0,
         base_offset: 1,
         batch: control::metadata_batch(&[option_record("a", 1)], MetadataVersion::NEWEST, 0),
+        voters: None,
         stale: stale_flag.clone(),
     };
     let response = running.raft.client_write_ff(stale).await.unwrap();

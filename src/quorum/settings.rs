@@ -4,10 +4,15 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use super::addresses::address_of;
 use crate::base::{DirectoryId, NodeId};
 use crate::client::{ClientError, Connection, HostAndPort, NodeConnector};
 use crate::metadata::record::Endpoint;
 use crate::protocol::records::control::VoterEndpoint;
+
+/// The most bytes in one response to a fetch, unless a single batch is larger
+/// (KafkaRaftClient.MAX_FETCH_SIZE_BYTES).
+pub(crate) const FETCH_BYTES_MAX: i32 = 8 << 20;
 
 /// The options of the metadata quorum.
 #[derive(Clone, Debug)]
@@ -26,14 +31,16 @@ pub(crate) struct Settings {
     pub(crate) voter_addresses: BTreeMap<NodeId, HostAndPort>,
     /// The value of controller.quorum.bootstrap.servers.
     pub(crate) bootstrap_servers: Vec<HostAndPort>,
-    /// Whether this node is a controller. Other nodes only observe the log.
-    pub(crate) is_voter: bool,
+    /// Whether this node is a controller. Other nodes never become voters.
+    pub(crate) is_controller: bool,
     /// Whether an operator has formatted the directory, and not the node itself.
     pub(crate) was_formatted: bool,
     /// Connects to the controller listeners of other nodes.
     pub(crate) connector: NodeConnector,
     /// The controller listeners of this node, written with the voter set from kraft.version 1 on.
     pub(crate) endpoints: Vec<VoterEndpoint>,
+    /// The names of those that have the name of this machine, because no option gives them a host.
+    pub(crate) listeners_without_host: Vec<String>,
     /// The value of metadata.log.segment.bytes.
     pub(crate) segment_bytes: u64,
     /// The value of metadata.log.max.record.bytes.between.snapshots.
@@ -87,10 +94,11 @@ impl Settings {
             voters: vec![node_id],
             voter_addresses: BTreeMap::new(),
             bootstrap_servers: Vec::new(),
-            is_voter: true,
+            is_controller: true,
             was_formatted: false,
             connector: NodeConnector::new("CONTROLLER", None),
             endpoints: Vec::new(),
+            listeners_without_host: Vec::new(),
             segment_bytes: 1 << 30,
             bytes_between_snapshots: 20 << 20,
             snapshot_interval: Duration::from_secs(3600),
@@ -118,6 +126,33 @@ impl Settings {
         format!("raft-client-{}", self.node_id)
     }
 
+    /// The listeners that the log should have for this node, or none if the `recorded` ones will do.
+    pub(super) fn endpoints_to_record(&self, recorded: &[VoterEndpoint]) -> Vec<VoterEndpoint> {
+        let name = self.connector.listener_name();
+        let configured = self.voter_addresses.get(&self.node_id);
+        let mut endpoints = self.endpoints.clone();
+        for own in &mut endpoints {
+            let known = recorded.iter().find(|it| it.name == own.name);
+            match (configured, known.or_else(|| recorded.first())) {
+                // Several voters are known to reach each other at the configured addresses.
+                (Some(configured), _) if self.voters.len() > 1 && own.name == name => {
+                    (own.host, own.port) = (configured.host.clone(), configured.port);
+                }
+                // The name of this machine may mean nothing on the others.
+                (_, Some(known)) if self.listeners_without_host.contains(&own.name) => {
+                    own.host.clone_from(&known.host);
+                }
+                _ => {}
+            }
+        }
+        let is_recorded =
+            endpoints.len() == recorded.len() && endpoints.iter().all(|it| recorded.contains(it));
+        if is_recorded || address_of(&endpoints, name).is_none() {
+            endpoints.clear();
+        }
+        endpoints
+    }
+
     /// Opens a connection to a controller.
     pub(super) async fn connect(&self, address: &HostAndPort) -> Result<Connection, ClientError> {
         let client_id = self.client_id();
@@ -140,5 +175,30 @@ impl Settings {
         });
         self.endpoints = endpoints.collect();
         self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::Uuid;
+
+    fn at(host: &str, port: u16) -> Vec<VoterEndpoint> {
+        let (name, host) = ("CONTROLLER".to_owned(), host.to_owned());
+        vec![VoterEndpoint { name, host, port }]
+    }
+
+    #[test]
+    fn the_name_of_the_machine_does_not_replace_a_recorded_host() {
+        let mut settings = Settings {
+            endpoints: at("pod", 2),
+            ..Settings::single_voter(NodeId(1), DirectoryId(Uuid::ONE), "unused".into())
+        };
+        assert_eq!(settings.endpoints_to_record(&at("pod", 2)), []);
+        assert_eq!(settings.endpoints_to_record(&at("dns", 2)), at("pod", 2));
+        settings.listeners_without_host = vec!["CONTROLLER".to_owned()];
+        assert_eq!(settings.endpoints_to_record(&at("dns", 2)), []);
+        assert_eq!(settings.endpoints_to_record(&at("dns", 1)), at("dns", 2));
+        assert_eq!(settings.endpoints_to_record(&[]), at("pod", 2));
     }
 }

@@ -7,14 +7,16 @@ use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
-use tracing::error;
+use tracing::{error, info};
 
-use crate::base::{LeaderEpoch, NodeId};
+use crate::base::{DirectoryId, LeaderEpoch, NodeId, Uuid};
 use crate::client::{ControllerLocation, HostAndPort};
 use crate::metadata::image::MetadataImage;
 use crate::os::clock;
 use crate::os::disk::Disk;
+use crate::protocol::records::control::VoterEndpoint;
 
+use super::addresses::{LearnedAddresses, address_of};
 use super::contact::ContactHistory;
 use super::fault::Fault;
 use super::metadata_loader::ImagePublisher;
@@ -23,6 +25,7 @@ use super::settings::Settings;
 use super::stats::QuorumCounts;
 use super::storage::flusher::Flusher;
 use super::storage::log::MetadataLog;
+use super::storage::members::Members;
 use super::storage::retention;
 use super::storage::snapshot::{self, SnapshotHeader, SnapshotId};
 use super::storage::state_files::{LogStart, QuorumState};
@@ -40,6 +43,9 @@ pub(crate) struct Shared {
     pub(super) voter_state: Mutex<VoterState>,
     /// The newest kraft.version of the log, for readers that must not wait for the log's lock.
     pub(super) kraft_version: Arc<AtomicI16>,
+    /// The newest voters of the log, for the same readers.
+    pub(super) voters: watch::Sender<CurrentVoters>,
+    pub(super) addresses: watch::Sender<LearnedAddresses>,
     pub(super) flusher: Flusher,
     pub(super) images: Arc<ImagePublisher>,
     pub(super) leadership: watch::Sender<LeaderAndEpoch>,
@@ -65,6 +71,28 @@ pub(crate) struct Shared {
     /// Wakes the quorum thread to delete snapshots and segments beyond the retention limits.
     pub(super) cleaning_due: Notify,
     pub(super) fault: watch::Sender<Option<Arc<Fault>>>,
+}
+
+/// The voters at the end of the log, and the part of this node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct CurrentVoters {
+    pub(super) members: Members,
+    pub(super) is_voter: bool,
+}
+
+impl CurrentVoters {
+    pub(super) fn of(log: &MetadataLog, state: &VoterState, settings: &Settings) -> Self {
+        Self {
+            members: log.members().clone(),
+            is_voter: state.is_voter(log, settings),
+        }
+    }
+
+    /// Whether a node with this directory is among the voters. Static voters have no directories.
+    pub(super) fn is_listed(&self, id: NodeId, directory: DirectoryId) -> bool {
+        let voter = self.members.get_node(&id.0);
+        voter.is_some_and(|it| [Uuid::ZERO, directory.0].contains(&it.directory))
+    }
 }
 
 /// The leader and leader epoch of the metadata quorum.
@@ -108,22 +136,86 @@ impl Shared {
             // A leader has contact with itself until it steps down.
             self.contact.lock().record_contact(clock::now());
         }
-        if self
-            .leadership
-            .send_if_modified(|now| std::mem::replace(now, next) != next)
-        {
+        let leadership = &self.leadership;
+        let is_new = leadership.send_if_modified(|now| std::mem::replace(now, next) != next);
+        self.location.send_if_modified(|known| {
+            let earlier = known.as_ref().filter(|it| Some(it.id) == next.leader);
+            let address = address.or_else(|| Some(earlier?.address.clone()));
             let (epoch, address) = (next.epoch, address.unwrap_or_default());
-            self.location
-                .send_replace(
-                    next.leader
-                        .map(|id| ControllerLocation { id, epoch, address }),
-                );
-        }
+            let location = next
+                .leader
+                .map(|id| ControllerLocation { id, epoch, address });
+            let has_moved = *known != location;
+            *known = location;
+            is_new || has_moved
+        });
     }
 
     /// The ids of all voters, in ascending order.
     pub(super) fn voter_ids(&self) -> Vec<i32> {
-        self.log.lock().members().voter_ids().collect()
+        self.voters.borrow().members.voter_ids().collect()
+    }
+
+    pub(super) fn is_voter(&self) -> bool {
+        self.voters.borrow().is_voter
+    }
+
+    pub(super) fn kraft_version(&self) -> i16 {
+        self.kraft_version.load(Ordering::Acquire)
+    }
+
+    /// Publishes the voters after a change of the log or of the state of this voter.
+    pub(super) fn publish_voters(&self, log: &MetadataLog) {
+        let is_voter = self.voter_state.lock().is_voter(log, &self.settings);
+        let (members, known) = (log.members(), self.voters.borrow());
+        if (members, is_voter) == (&known.members, known.is_voter) {
+            return;
+        }
+        let has_other_ids = !members.voter_ids().eq(known.members.voter_ids());
+        let was_voter = known.is_voter;
+        drop(known);
+        self.addresses.send_if_modified(|learned| {
+            let before = learned.announced.len();
+            learned
+                .chosen
+                .retain(|id, _| members.get_node(&id.0).is_some());
+            learned.announced.retain(|id, announced| {
+                let recorded = members.get_node(&id.0);
+                recorded.is_some_and(|it| it.endpoints != *announced)
+            });
+            learned.announced.len() < before
+        });
+        let members = members.clone();
+        self.voters
+            .send_replace(CurrentVoters { members, is_voter });
+        if has_other_ids {
+            info!(voters = ?self.voter_ids(), "the metadata log names the voters");
+        }
+        match (was_voter, is_voter) {
+            (false, true) => info!("this controller is a voter"),
+            (true, false) => info!("this controller is no voter any more, and observes the quorum"),
+            _ => {}
+        }
+    }
+
+    /// Records from which leader this controller fetches the log.
+    pub(super) fn set_fetch_source(&self, source: Option<(NodeId, HostAndPort)>) {
+        self.addresses.send_if_modified(|learned| {
+            let is_new = learned.fetch_source != source;
+            learned.fetch_source = source;
+            is_new
+        });
+    }
+
+    /// The listeners of this voter if the log has another address for it; otherwise none.
+    pub(super) fn unrecorded_endpoints(&self) -> Vec<VoterEndpoint> {
+        let (voters, settings) = (self.voters.borrow(), &self.settings);
+        match voters.members.get_node(&settings.node_id.0) {
+            Some(own) if own.directory == settings.directory_id.0 => {
+                settings.endpoints_to_record(&own.endpoints)
+            }
+            Some(_) | None => Vec::new(),
+        }
     }
 
     /// Publishes and stores the offset up to which the committed batches are applied.
@@ -131,7 +223,11 @@ impl Shared {
         self.contact.lock().record_commit(offset, clock::now());
         self.high_watermark.send_replace(offset);
         let log = self.log.lock();
-        self.voter_state.lock().record_commit(offset, &log)
+        let mut state = self.voter_state.lock();
+        state.record_commit(offset, &log, &self.settings)?;
+        drop(state);
+        self.publish_voters(&log);
+        Ok(())
     }
 
     /// Records a message of the current leader, with its high watermark if the message has one.
@@ -173,38 +269,41 @@ impl Shared {
 
     /// The voters without this node.
     pub(super) fn other_voters(&self) -> Vec<NodeId> {
-        let voters = self.log.lock().members().voter_ids().map(NodeId);
+        let voters = self.voter_ids().into_iter().map(NodeId);
         voters.filter(|id| *id != self.settings.node_id).collect()
     }
 
-    /// The address of a voter in the options, or else in the log.
+    /// The address at which this node reaches a voter.
     pub(super) fn voter_address(&self, voter: NodeId) -> Option<HostAndPort> {
-        let settings = &self.settings;
-        if let Some(address) = settings.voter_addresses.get(&voter) {
-            return Some(address.clone());
+        let candidates = self.addresses_of(voter);
+        self.addresses.borrow().choose(voter, &candidates)
+    }
+
+    /// The different addresses of a voter: in the options, in the log, and as it has reported.
+    pub(super) fn addresses_of(&self, voter: NodeId) -> Vec<HostAndPort> {
+        let (settings, listener) = (&self.settings, self.settings.connector.listener_name());
+        let configured = settings.voter_addresses.get(&voter).cloned();
+        let voters = self.voters.borrow();
+        let member = voters.members.get_node(&voter.0);
+        let recorded = member.and_then(|it| address_of(&it.endpoints, listener));
+        drop(voters);
+        let learned = self.addresses.borrow();
+        let reported = match voter == settings.node_id {
+            true => Some(&settings.endpoints),
+            false => learned.announced.get(&voter),
+        };
+        let reported = reported.and_then(|endpoints| address_of(endpoints, listener));
+        let mut addresses = Vec::new();
+        for address in [configured, recorded, reported].into_iter().flatten() {
+            if !addresses.contains(&address) {
+                addresses.push(address);
+            }
         }
-        let log = self.log.lock();
-        let recorded = log.members().get_node(&voter.0)?.endpoints.iter();
-        let own = settings
-            .endpoints
-            .iter()
-            .filter(|_| voter == settings.node_id);
-        let endpoint = recorded
-            .chain(own)
-            .find(|it| it.name == settings.connector.listener_name())?;
-        Some(HostAndPort {
-            host: endpoint.host.clone(),
-            port: endpoint.port,
-        })
+        addresses
     }
 
-    pub(super) fn is_only_member(&self) -> bool {
-        is_single_voter(&self.log.lock(), self.settings.node_id)
+    pub(super) fn is_only_voter(&self) -> bool {
+        let voters = self.voters.borrow();
+        voters.is_voter && voters.members.voter_ids().count() == 1
     }
-}
-
-/// Returns whether `node` is the only member of the quorum, counting voters and learners.
-pub(super) fn is_single_voter(log: &MetadataLog, node: NodeId) -> bool {
-    let mut members = log.members().nodes();
-    members.next().is_some_and(|(id, _)| *id == node.0) && members.next().is_none()
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::{oneshot, watch};
 
+use super::addresses::address_of;
 use super::contact::LeaderContact;
 use super::fault::Fault;
 use super::metadata_loader::{ImageUpdates, PublishedImage};
@@ -31,7 +32,6 @@ use crate::os::clock;
 pub(crate) struct QuorumView {
     pub(super) shared: Arc<Shared>,
     pub(super) voter: Option<RunningVoter>,
-    other_voters: Arc<[NodeId]>,
 }
 
 /// The state of the quorum for a DescribeQuorum response.
@@ -61,16 +61,15 @@ impl QuorumView {
         Self {
             shared: shared.clone(),
             voter,
-            other_voters: shared.other_voters().into(),
         }
     }
 
-    /// The voters without this node, at its start. This release changes no voters at run time.
-    pub(crate) fn other_voters(&self) -> &[NodeId] {
-        &self.other_voters
+    /// The voters without this node.
+    pub(crate) fn other_voters(&self) -> Vec<NodeId> {
+        self.shared.other_voters()
     }
 
-    /// All voters that this node knows, with their addresses. This may wait for the disk.
+    /// All voters that this node knows, with their addresses.
     pub(crate) fn voters(&self) -> Vec<(NodeId, Option<HostAndPort>)> {
         let ids = self.shared.voter_ids().into_iter().map(NodeId);
         ids.map(|id| (id, self.shared.voter_address(id))).collect()
@@ -81,14 +80,26 @@ impl QuorumView {
         &self.shared.settings.bootstrap_servers
     }
 
-    /// Whether this node is the only controller of its cluster.
+    /// Whether this node is the only voter of its cluster.
     pub(crate) fn is_only_voter(&self) -> bool {
-        self.voter.is_some() && self.other_voters.is_empty()
+        self.shared.is_only_voter()
     }
 
     /// Watches the leader and its address.
     pub(crate) fn location(&self) -> watch::Receiver<Option<ControllerLocation>> {
         self.shared.location.subscribe()
+    }
+
+    /// The leader with its address on a listener, which need not be the one that voters use.
+    pub(crate) fn leader_on(&self, listener: &str) -> Option<ControllerLocation> {
+        let mut leader = self.shared.location.borrow().clone()?;
+        if listener != self.shared.settings.connector.listener_name() {
+            let voters = self.shared.voters.borrow();
+            let recorded = voters.members.get_node(&leader.id.0);
+            let address = recorded.and_then(|it| address_of(&it.endpoints, listener));
+            leader.address = address.unwrap_or(leader.address);
+        }
+        Some(leader)
     }
 
     /// Watches the current leader and leader epoch.
@@ -115,7 +126,7 @@ impl QuorumView {
         self.shared.settings.timeouts
     }
 
-    /// Watches the leader with which a voter is in contact; `None` unless this node is a voter.
+    /// Watches the leader with which a controller is in contact; `None` on a broker.
     pub(crate) fn live_leader(&self) -> Option<watch::Receiver<Option<NodeId>>> {
         let voter = self.voter.as_ref();
         voter.map(|_| self.shared.live_leader.subscribe())
@@ -160,7 +171,7 @@ impl QuorumView {
 
     /// The finalized kraft.version, which is stored in control records of the log.
     pub(crate) fn kraft_version(&self) -> i16 {
-        self.shared.kraft_version.load(Ordering::Acquire)
+        self.shared.kraft_version()
     }
 
     /// Whether this node has what an upgrade of kraft.version records about each voter. It keeps that
@@ -192,7 +203,7 @@ impl QuorumView {
         QuorumPosition {
             leadership,
             state: match leadership.leader {
-                _ if self.voter.is_none() => "observer",
+                _ if !self.shared.is_voter() => "observer",
                 Some(leader) if leader == own => "leader",
                 Some(_) => "follower",
                 None if vote == Some(own) => "candidate",
@@ -239,12 +250,15 @@ impl QuorumView {
         drop(log);
         let address = |voter: &ReplicaProgress| Some((voter.id, shared.voter_address(voter.id)?));
         let high_watermark = *shared.high_watermark.borrow();
+        let mut observers = shared.observers.lock().progress();
+        // A voter has fetched before it was added, and fetches while no append reaches it.
+        observers.retain(|it| !shared.voters.borrow().is_listed(it.id, it.directory));
         Some(QuorumDescription {
             leadership,
             high_watermark,
             addresses: voters.iter().filter_map(address).collect(),
             voters,
-            observers: shared.observers.lock().progress(),
+            observers,
         })
     }
 
@@ -256,7 +270,11 @@ impl QuorumView {
         peer: SocketAddr,
         connection: watch::Receiver<()>,
     ) -> Result<Bytes, RejectedRequest> {
-        let requests = &self.voter.as_ref().ok_or(Fault::NotVoter)?.requests;
+        let requests = &self
+            .voter
+            .as_ref()
+            .ok_or(RejectedRequest::Observer)?
+            .requests;
         let (response, responded) = oneshot::channel();
         let request = QueuedRequest {
             message,

@@ -21,8 +21,8 @@ pub(super) struct NodeSasl {
 }
 
 impl NodeSasl {
-    /// Reads no file unless a listener uses SASL. `is_only_voter` means that the node never
-    /// connects to a controller.
+    /// Reads no file unless a listener uses SASL. `is_only_voter` means that the node connects to
+    /// no controller unless one is added.
     pub(super) fn load(config: &BrokerConfig, is_only_voter: bool) -> Result<Self, Fault> {
         let endpoints = &config.endpoints;
         let uses_sasl = |name: &&String| {
@@ -52,13 +52,17 @@ impl NodeSasl {
                 Err(_) => {}
             }
         }
-        if let Some(name) = of_controllers.filter(|_| !is_only_voter) {
+        if let Some(name) = of_controllers {
             let option = "sasl.mechanism.controller.protocol";
-            let login = load_login(config, &java, name, option).map_err(fault(name))?;
-            if let Some(missing) = login.missing_credentials() {
-                return Err(fault(name)(missing.clone()));
+            let login = load_login(config, &java, name, option).and_then(|login| {
+                let missing = login.missing_credentials().cloned();
+                missing.map_or(Ok(login), Err)
+            });
+            match login {
+                Ok(login) => drop(sasl.logins.insert(name.clone(), Arc::new(login))),
+                Err(_) if is_only_voter => {}
+                Err(error) => return Err(fault(name)(error)),
             }
-            sasl.logins.insert(name.clone(), Arc::new(login));
         }
         Ok(sasl)
     }

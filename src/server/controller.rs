@@ -12,6 +12,7 @@ use super::{authorization, exit_watch, settings};
 use crate::api::controller::{ActiveController, ControllerServices};
 use crate::api::{ApiDispatcher, LocalDispatcher};
 use crate::base::NodeId;
+use crate::client::ControllerRoute;
 use crate::controller::Controller;
 use crate::controller::audit::AuditEntry;
 use crate::controller::requests::{Event, WriteRecords};
@@ -31,6 +32,7 @@ use crate::quorum::QuorumView;
 /// `records` are the first ones of a new cluster.
 pub(super) async fn start(
     node: &NodeParts,
+    route: ControllerRoute,
     records: Vec<Record>,
     listeners: BoundListeners,
     listener_tasks: &Tasks,
@@ -51,10 +53,14 @@ pub(super) async fn start(
     if config.broker_exit_detection_enable && !config.endpoints.controllers.is_empty() {
         exit_watch::start(node, active.clone());
     }
+    if !config.endpoints.controllers.is_empty() {
+        record_moved_voters(node, active.clone());
+    }
     let services = Arc::new(ControllerServices {
         node: node.services(node.quorum.image(), listener_tasks),
         active,
         applied: node.applied.subscribe(),
+        route,
     });
     listeners.serve(
         ApiDispatcher::Controller(services.clone()),
@@ -64,6 +70,18 @@ pub(super) async fn start(
     node.view.controller.set(services.clone());
     let listener = settings::controller_listener(config);
     Ok(Arc::new(LocalDispatcher::new(services, listener)))
+}
+
+fn record_moved_voters(node: &NodeParts, active: ActiveController) {
+    let quorum = node.quorum.clone();
+    node.tasks
+        .spawn_until_stopped("voter-addresses", async move {
+            let commit = |record| {
+                let records = vec![record];
+                active.send(WriteRecords { records })
+            };
+            Box::pin(quorum.record_moved_voters(commit)).await;
+        });
 }
 
 /// Runs a controller whenever this node leads the quorum.

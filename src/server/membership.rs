@@ -1,10 +1,12 @@
 //! Decides whether a node is alone or a member of a cluster, from its options and from the voters
 //! in its metadata log. A node does not start if the two contradict each other: with other voters
 //! than its peers it could elect a second leader. Voters are compared by id, so addresses may change.
+//! From kraft.version 1 on the log decides alone, and the options only have to lead to a controller.
 
 use std::net::IpAddr;
 
 use thiserror::Error;
+use tracing::warn;
 
 use crate::base::NodeId;
 use crate::config::spelling::Misspelling;
@@ -33,12 +35,19 @@ pub(crate) enum Fault {
     )]
     NoVoters(Option<Misspelling>),
     #[error(
-        "this controller is not among the voters, and this release adds none at run time: set \
-         controller.quorum.voters, or format all controllers with --initial-controllers (a single \
-         one with --standalone){}",
+        "this controller is not among the voters, and controller.quorum.bootstrap.servers leads to \
+         no quorum that it could join: set controller.quorum.voters, or format all controllers with \
+         --initial-controllers (a single one with --standalone){}",
         likely_cause(.0)
     )]
     NotFormattedAsVoter(Option<Misspelling>),
+    #[error(
+        "this node has been the only voter, but controller.quorum.bootstrap.servers names several \
+         controllers{}. To grow its quorum, name only this node until kraft.version is 1. To join \
+         another cluster, start with an empty directory.",
+        likely_cause(.0)
+    )]
+    SingleVoterAmongOthers(Option<Misspelling>),
     #[error(
         "the metadata log of this node belongs to a cluster with the voters {}, but \
          controller.quorum.voters is not set{}. On its own this node would split the cluster. \
@@ -54,8 +63,8 @@ pub(crate) enum Fault {
     FormerMember(Option<Misspelling>),
     #[error(
         "the metadata log of this node belongs to a cluster with the voters {}, but \
-         controller.quorum.voters names {}. Restore the option: voters cannot be added or removed. \
-         If the other voters are lost for good, `barnabas quorum` rebuilds the quorum.",
+         controller.quorum.voters names {}. Restore the option: voters change with \
+         `metadata-quorum add-controller` and `remove-controller`, from kraft.version 1 on. If the other voters are lost for good, `barnabas quorum` rebuilds the quorum.",
         list(.stored), list(.configured)
     )]
     OtherVoters {
@@ -65,7 +74,8 @@ pub(crate) enum Fault {
     #[error(
         "the metadata log of this node belongs to a cluster with the voters {}, and node {node} is \
          not among them, but process.roles makes it a controller{}. Restore process.roles=broker. \
-         To join a growing quorum, a broker must first remove its copy of __cluster_metadata-0.",
+         To become a voter, it needs a controller listener and controller.quorum.bootstrap.servers \
+         in place of controller.quorum.voters.",
         list(.stored), likely_cause(.cause)
     )]
     BrokerAsVoter {
@@ -75,11 +85,19 @@ pub(crate) enum Fault {
     },
     #[error(
         "node {node} is one of the voters {} of its metadata log, but process.roles lacks the role \
-         controller. Restore process.roles and controller.quorum.voters. If the quorum was rebuilt \
-         without this node, move __cluster_metadata-0 out of its data directory.",
+         controller. Restore process.roles, and remove the voter with `metadata-quorum \
+         remove-controller` first. If it was removed while it was down, or the quorum was rebuilt \
+         without it, move __cluster_metadata-0 out of its data directory.",
         list(.stored)
     )]
     VoterAsBroker { node: NodeId, stored: VoterIds },
+    #[error(
+        "this controller has observed a quorum, but its options no longer lead to one{}. Restore \
+         controller.quorum.bootstrap.servers. To use controller.quorum.voters instead, move \
+         __cluster_metadata-0 out of its data directory.",
+        likely_cause(.0)
+    )]
+    FormerObserver(Option<Misspelling>),
     #[error(
         "listeners has the address that controller.quorum.voters gives voter {other}, and not that \
          of this node with node.id={node}. Correct listeners or node.id."
@@ -120,14 +138,20 @@ pub(super) fn decide(
         return Ok(Membership::Member);
     }
     check_own_address(config)?;
+    if is_observer(config, stored) {
+        return Ok(Membership::Member);
+    }
     let voters = match stored {
         StoredVoters::EmptyLog => first_voters(config, was_formatted)?,
+        StoredVoters::Observed => {
+            return Err(Fault::FormerObserver(misspelling(config)));
+        }
         StoredVoters::Recorded(voters) => {
             check_is_voter(config, voters)?;
-            let is_found_by_servers = !config.controller_quorum_bootstrap_servers.is_empty();
-            if !(config.voters.is_empty() && is_found_by_servers) {
+            if config.voters.is_empty() && config.controller_quorum_bootstrap_servers.is_empty() {
                 check_same_voters(config, voters)?;
             }
+            warn_of_outdated_list(config, voters);
             voters.clone()
         }
         StoredVoters::Configured {
@@ -146,7 +170,7 @@ pub(super) fn decide(
                 return Err(Fault::FormerMember(misspelling(config)));
             }
             if configured.is_empty() && config.controller_quorum_bootstrap_servers.len() > 1 {
-                return Err(Fault::NotFormattedAsVoter(misspelling(config)));
+                return Err(Fault::SingleVoterAmongOthers(misspelling(config)));
             }
             effective_voters(config)
         }
@@ -166,9 +190,41 @@ pub(super) fn decide(
     })
 }
 
+/// Whether a controller is no voter, and has what it needs to follow a quorum and to be added to it.
+fn is_observer(config: &BrokerConfig, stored: &StoredVoters) -> bool {
+    let node = NodeId(config.node_id);
+    let mut servers = config.bootstrap_controllers();
+    let is_found_by_servers = config.voters.is_empty()
+        && servers.any(|server| !is_own_controller(config, server))
+        && misspelling(config).is_none();
+    !config.endpoints.controllers.is_empty()
+        && match stored {
+            StoredVoters::EmptyLog => is_found_by_servers && config.initial_controller_count() < 2,
+            StoredVoters::Observed => is_found_by_servers,
+            // The log has the addresses of the voters.
+            StoredVoters::Recorded(voters) => !voters.contains(&node),
+            StoredVoters::Configured { voters, .. } | StoredVoters::Registered(voters) => {
+                is_found_by_servers && !voters.contains(&node)
+            }
+        }
+}
+
+fn warn_of_outdated_list(config: &BrokerConfig, recorded: &VoterIds) {
+    let configured = configured_voters(config);
+    if !configured.is_empty() && configured != *recorded {
+        warn!(
+            "controller.quorum.voters names {}, but the voters are those of the metadata log, {}; \
+             replace the option by controller.quorum.bootstrap.servers",
+            list(&configured),
+            list(recorded)
+        );
+    }
+}
+
 /// A broker only finds the controllers through its list, and it must follow a quorum that has grown
-/// or was rebuilt. So one voter in common is enough.
+/// or was rebuilt. So one voter in common is enough, and none where all voters can have changed.
 fn check_broker(config: &BrokerConfig, stored: &StoredVoters) -> Result<(), Fault> {
+    let is_static = matches!(stored, StoredVoters::Configured { .. });
     let (StoredVoters::Recorded(stored) | StoredVoters::Configured { voters: stored, .. }) = stored
     else {
         return Ok(());
@@ -178,7 +234,7 @@ fn check_broker(config: &BrokerConfig, stored: &StoredVoters) -> Result<(), Faul
     if stored.contains(&node) {
         return Err(Fault::VoterAsBroker { node, stored });
     }
-    if !configured.is_empty() && configured.is_disjoint(&stored) {
+    if is_static && !configured.is_empty() && configured.is_disjoint(&stored) {
         return Err(Fault::OtherVoters { stored, configured });
     }
     Ok(())
@@ -295,12 +351,13 @@ mod tests {
     use super::*;
     use crate::config::properties::parse_pairs;
     use Membership::{Alone, Member};
-    use StoredVoters::{EmptyLog, Recorded, Registered};
+    use StoredVoters::{EmptyLog, Observed, Recorded, Registered};
 
     const LISTENS: &str = "controller.listener.names=C listeners=PLAINTEXT://a:1,C://a:2";
     const BROKER: &str = "process.roles=broker controller.listener.names=C node.id=4";
     const THREE: &str = "controller.quorum.voters=1@a:2,2@b:2,3@c:2";
     const ONE: &str = "controller.quorum.voters=1@a:2";
+    const SERVERS: &str = "controller.quorum.bootstrap.servers=a:2,b:2";
     const OWN_SERVER: &str = "controller.quorum.bootstrap.servers=a:2";
 
     fn ids(ids: &[i32]) -> VoterIds {
@@ -343,8 +400,6 @@ mod tests {
         assert_refused(&[LISTENS], &EmptyLog, NO_VOTERS);
         let misspelled = "controller.quorum.voter=1@a:2,2@b:2";
         assert_refused(&[misspelled], &EmptyLog, "voter resembles");
-        let other = "controller.quorum.bootstrap.servers=b:2";
-        assert_refused(&[LISTENS, other], &EmptyLog, "not among the voters");
         let zookeeper = "zookeeper.connect=z default.replication.factor=3";
         assert_refused(&[zookeeper], &EmptyLog, "ZooKeeper is not used");
     }
@@ -360,9 +415,9 @@ mod tests {
                 "[1, 2, 3], but controller.quorum.voters is not",
             );
             assert_refused(&[LISTENS], &stored, "is not set");
-            assert_refused(&[LISTENS, ONE], &stored, "names [1]");
         }
         let stored = ran_with(&[1, 2, 3]);
+        assert_refused(&[LISTENS, ONE], &stored, "names [1]");
         assert_refused(&[LISTENS, OWN_SERVER], &stored, "is not set");
         let others = "node.id=1 controller.quorum.voters=2@b:2,3@c:2";
         assert_refused(&[BROKER, others], &stored, "lacks the role controller");
@@ -374,7 +429,23 @@ mod tests {
     fn only_a_single_configured_voter_may_grow() {
         assert_eq!(start(&[LISTENS, THREE], &ran_with(&[1])), Ok(Member));
         assert_refused(&[LISTENS, THREE], &ran_with(&[1, 2]), "names [1, 2, 3]");
-        assert_refused(&[LISTENS, THREE], &Recorded(ids(&[1])), "names [1, 2, 3]");
+        assert_refused(&[LISTENS, SERVERS], &ran_with(&[1]), "until kraft.version");
+    }
+
+    #[test]
+    fn recorded_voters_take_precedence_over_an_outdated_list() {
+        assert_eq!(start(&[LISTENS, ONE], &Recorded(ids(&[1, 2]))), Ok(Member));
+        assert_eq!(start(&[LISTENS, THREE], &Recorded(ids(&[2]))), Ok(Member));
+        assert_eq!(start(&[BROKER, ONE], &Recorded(ids(&[2, 3]))), Ok(Member));
+    }
+
+    #[test]
+    fn a_controller_that_is_no_voter_observes_the_quorum_of_its_servers() {
+        for stored in [EmptyLog, Observed, ran_with(&[2]), Recorded(ids(&[2]))] {
+            assert_eq!(start(&[LISTENS, SERVERS], &stored), Ok(Member));
+        }
+        assert_refused(&[LISTENS, OWN_SERVER], &Observed, "has observed");
+        assert_refused(&[], &Recorded(ids(&[2])), "Restore process.roles=broker");
     }
 
     #[test]
@@ -399,7 +470,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_follows_its_quorum_and_never_becomes_a_voter() {
+    fn a_broker_follows_its_quorum_and_becomes_no_voter_by_mistake() {
         assert_eq!(start(&[BROKER, THREE], &ran_with(&[1])), Ok(Member));
         assert_refused(&[BROKER, ONE], &ran_with(&[2, 3]), "names [1]");
         for stored in [ran_with(&[1]), Registered(ids(&[1])), Registered(ids(&[]))] {

@@ -120,8 +120,13 @@ impl Node {
         parts.view.controller_route.set(route.clone());
         let mut registered = None;
         if roles.controller {
-            let started =
-                controller::start(&parts, first_records, controller_listeners, &listener_tasks);
+            let started = controller::start(
+                &parts,
+                route.clone(),
+                first_records,
+                controller_listeners,
+                &listener_tasks,
+            );
             route.local = Some(
                 parts
                     .tasks

@@ -50,7 +50,11 @@ pub(super) fn quorum_settings(
             .bootstrap_controllers()
             .map(|(host, port)| address(host, port))
             .collect(),
-        is_voter: config.roles.controller,
+        is_controller: config.roles.controller,
+        listeners_without_host: (config.endpoints.advertised_controllers.iter())
+            .filter(|it| it.is_wildcard())
+            .map(|it| it.listener.clone())
+            .collect(),
         was_formatted: plan.bootstrap_records.is_some(),
         connector: connector(options, tls, sasl, controller_listener(config)),
         segment_bytes: u64::try_from(config.metadata_log_segment_bytes).unwrap_or(1 << 30),
@@ -124,7 +128,7 @@ pub(super) fn controller_settings(node: &NodeParts) -> controller::state::Contro
         node_id: node.id,
         incarnation_id: node.incarnation_id,
         cluster_id: node.cluster_id.clone(),
-        voters: node.quorum.other_voters().to_vec(),
+        started_as_only_voter: node.quorum.is_only_voter(),
         session_timeout: duration_from_ms(config.broker_session_timeout_ms.into()),
         detects_exits: config.broker_exit_detection_enable,
         num_partitions: config.num_partitions,

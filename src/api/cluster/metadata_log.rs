@@ -1,5 +1,5 @@
 //! The replication of the metadata log on controller listeners: Fetch, versions 4-18, and
-//! FetchSnapshot, versions 0-1, for brokers; the messages of other voters.
+//! FetchSnapshot, versions 0-1, for observers; the messages of other voters.
 //!
 //! - Fetch: the log is named by its topic id, which needs v13 · v16 the leader's address · v17 the
 //!   broker's directory id (KIP-853) · v18 the broker's high watermark (KIP-1166)
@@ -28,6 +28,7 @@ use crate::base::{DirectoryId, NodeId, Uuid};
 use crate::metadata::names::CLUSTER_METADATA_TOPIC;
 use crate::os::{clock, tasks};
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::tags;
 use crate::protocol::voter::{VoterMessageRequest, VoterMessageResponse};
 use crate::quorum::{self, FETCH_BYTES_MAX, FetchedLog, QuorumView, SnapshotId};
 
@@ -118,14 +119,22 @@ async fn read_log(
             () = clock::sleep(Duration::from_millis(wait)) => {}
         }
     }
+    let is_controller = wanted.unknown_tagged_fields.contains_key(&tags::LEADER_LOG);
     let read = move |quorum: &QuorumView| {
-        Ok((quorum.fetch(offset, last_epoch)?, quorum.log_start_offset()))
+        let fetched = quorum.fetch(offset, last_epoch)?;
+        let next_offset = match fetched {
+            FetchedLog::Snapshot(id) => id.end_offset,
+            FetchedLog::Records(_) | FetchedLog::Diverging { .. } => offset,
+        };
+        let log = is_controller.then(|| (tags::LEADER_LOG, quorum.describe_log_at(next_offset)));
+        Ok((fetched, log, quorum.log_start_offset()))
     };
-    let (fetched, log_start_offset) = read_from_disk(ctx, read).await?;
+    let (fetched, log, log_start_offset) = read_from_disk(ctx, read).await?;
     check_leader(ctx, epoch)?;
     let mut partition = PartitionData::default()
         .with_high_watermark(*committed.borrow())
         .with_log_start_offset(log_start_offset);
+    partition.unknown_tagged_fields.extend(log);
     match fetched {
         FetchedLog::Records(records) => partition.records = Some(records),
         FetchedLog::Snapshot(id) => {
@@ -255,8 +264,7 @@ fn check_leader(ctx: &ControllerContext, epoch: i32) -> Result<(), ErrorCode> {
 /// The id, the epoch and the address of the leader; the id is -1 if there is none.
 fn current_leader(ctx: &ControllerContext) -> (BrokerId, i32, Option<(StrBytes, u16)>) {
     let quorum = &ctx.node.quorum;
-    let location = quorum.location().borrow().clone();
-    match location {
+    match quorum.leader_on(&ctx.session.listener) {
         Some(leader) => {
             let address = (leader.address.host.into(), leader.address.port);
             (BrokerId(leader.id.0), leader.epoch.0, Some(address))

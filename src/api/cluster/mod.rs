@@ -2,6 +2,7 @@
 //!
 //! - `metadata`: describes brokers, topics and partitions to clients.
 //! - `quorum`: describes the quorum, updates features and unregisters brokers.
+//! - `voters`: adds and removes voters of the quorum.
 //! - `registration`: nodes register with the controller and send heartbeats.
 //! - `replica_changes`: brokers report ISR changes and the directories of their replicas.
 //! - `metadata_log`: replicates the metadata log.
@@ -11,3 +12,4 @@ pub(super) mod metadata_log;
 pub(super) mod quorum;
 pub(super) mod registration;
 pub(super) mod replica_changes;
+pub(super) mod voters;

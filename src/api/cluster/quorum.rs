@@ -201,6 +201,7 @@ pub(in crate::api) async fn update_features(
     let controller_request = UpdateFeatures {
         updates: updates.collect(),
         validate_only: ctx.version >= 1 && request.validate_only,
+        other_voters: ctx.node.quorum.other_voters(),
         has_identified_voters: ctx.node.quorum.has_identified_voters(),
     };
     ctx.send_to_controller(controller_request).await?;

@@ -38,6 +38,10 @@ pub(crate) enum ElectionAction {
 pub(crate) enum ResignationCause {
     NoMajorityResponds,
     MajorityCannotConnect,
+    /// The leader is to be removed from the voters, which its successor does.
+    Removal,
+    /// A controller that is no voter has a later epoch, and cannot follow this leader.
+    LaterEpoch,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,6 +12,8 @@ pub(crate) struct VoterFacts {
     pub(crate) epoch: i32,
     /// Whether this voter has won the election of `epoch`.
     pub(crate) is_leader: bool,
+    /// Whether the log of this controller has it among the voters.
+    pub(crate) is_voter: bool,
     pub(crate) log_end: EpochAndOffset,
     pub(crate) eligibility: Eligibility,
     /// The other voters, in ascending order of their ids.

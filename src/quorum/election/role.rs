@@ -1,4 +1,4 @@
-//! The role of a voter, and its responses to pre-votes. A state machine without I/O.
+//! The role of a controller, and its responses to pre-votes. A state machine without I/O.
 //!
 //! ```text
 //!            the leader is silent, or its connection closes           elected
@@ -8,6 +8,9 @@
 //!    └─────────────────────────────────────────────────────────────────────────────────┘
 //!                            a request of a later leader arrives
 //! ```
+//!
+//! A controller that is not among the voters is `Observing`: it responds like a follower, because it
+//! may have been added by a record that it lacks, but never stands for election.
 //!
 //! A voter that is in contact with a leader refuses pre-votes, so a returning voter causes no
 //! election. A voter that may have lost records learns from its pre-votes when it may take part.
@@ -45,17 +48,25 @@ pub(crate) struct VoterRole {
     old_votes_void_at: Instant,
     /// `None` while a probe of the leader is under way.
     probe_due: Option<Instant>,
+    /// A resignation that the next move of a leader makes.
+    ordered_resignation: Option<ElectionAction>,
 }
 
 #[derive(Debug)]
 enum RoleState {
     /// Before the first move, and after a resignation.
     Undecided,
+    /// `until` is the end of the contact with a leader.
+    Observing {
+        until: Option<Instant>,
+    },
     Following {
         until: Instant,
     },
     Campaigning(Box<Campaign>),
     Leading(LeaderTimers),
+    /// The only voter needs neither heartbeats nor probes.
+    LeadingAlone,
 }
 
 /// The last request of a leader.
@@ -78,6 +89,7 @@ impl VoterRole {
             yields_until: now,
             old_votes_void_at: now + settings.timeouts.request,
             probe_due: Some(now),
+            ordered_resignation: None,
         }
     }
 
@@ -101,6 +113,20 @@ impl VoterRole {
     pub(crate) fn forget_leader(&mut self) {
         self.contact = None;
         self.has_contact_changed = true;
+    }
+
+    /// Ends the leadership of this voter by a vote after `epoch`, unless it leads in a later one.
+    pub(crate) fn order_resignation(
+        &mut self,
+        epoch: i32,
+        vote_for: NodeId,
+        cause: ResignationCause,
+    ) {
+        self.ordered_resignation = Some(ElectionAction::Resign {
+            epoch,
+            vote_for,
+            cause,
+        });
     }
 
     /// Gives the candidate that got this voter's vote the time to become leader.
@@ -174,6 +200,7 @@ impl VoterRole {
             last_epoch: log_end.epoch,
             knows_lost_promises: eligibility.lost_promises.is_some_and(|it| it.is_proven),
             was_formatted: self.was_formatted,
+            follows_voter_changes: true,
         }
     }
 
@@ -195,8 +222,15 @@ impl VoterRole {
             jitter,
             now,
         };
+        let ordered = self.ordered_resignation.take().filter(|action| {
+            matches!(action, ElectionAction::Resign { epoch, .. } if facts.is_leader && *epoch >= facts.epoch)
+        });
         match &mut self.state {
-            RoleState::Undecided | RoleState::Following { .. } => {}
+            _ if ordered.is_some() => actions.extend(ordered),
+            RoleState::Undecided
+            | RoleState::Observing { .. }
+            | RoleState::Following { .. }
+            | RoleState::LeadingAlone => {}
             RoleState::Campaigning(campaign) => actions.extend(campaign.advance(&inputs)),
             RoleState::Leading(timers) => actions.extend(timers.advance(&facts.others, now)),
         }
@@ -210,6 +244,8 @@ impl VoterRole {
     /// The time of the next move that needs no event, after [`Self::advance`] has returned nothing.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let of_role = match &self.state {
+            RoleState::Observing { until } => return *until,
+            RoleState::LeadingAlone => return None,
             RoleState::Undecided => None,
             RoleState::Following { until } => Some(*until),
             RoleState::Campaigning(campaign) => campaign.deadline(),
@@ -221,12 +257,17 @@ impl VoterRole {
     fn choose_role(&mut self, facts: &VoterFacts, now: Instant) -> Vec<ElectionAction> {
         let has_contact_changed = std::mem::take(&mut self.has_contact_changed);
         let next = match (facts.led_epoch(), self.live_contact(now), &self.state) {
+            (Some(_), _, RoleState::LeadingAlone) if facts.others.is_empty() => return Vec::new(),
+            (Some(_), _, _) if facts.others.is_empty() => RoleState::LeadingAlone,
             (Some(epoch), _, RoleState::Leading(timers)) if timers.epoch == epoch => {
                 return Vec::new();
             }
             (Some(epoch), _, _) => {
                 RoleState::Leading(LeaderTimers::start(epoch, self.timeouts.fetch, now))
             }
+            (None, contact, _) if !facts.is_voter => RoleState::Observing {
+                until: contact.map(|it| it.valid_until),
+            },
             (None, Some(contact), _) => RoleState::Following {
                 until: contact.valid_until,
             },
@@ -239,7 +280,7 @@ impl VoterRole {
         if matches!(self.state, RoleState::Campaigning(_)) {
             actions.push(ElectionAction::CancelPreVote);
         }
-        if matches!(next, RoleState::Leading(_)) {
+        if matches!(next, RoleState::Leading(_) | RoleState::LeadingAlone) {
             actions.push(ElectionAction::MarkCaughtUp);
         }
         self.state = next;
@@ -248,13 +289,19 @@ impl VoterRole {
 
     fn resign(&mut self, cause: ResignationCause, now: Instant) {
         self.state = RoleState::Undecided;
-        if cause == ResignationCause::MajorityCannotConnect {
-            // The others notice the resignation after the fetch timeout, and then elect one of them.
+        if matches!(
+            cause,
+            ResignationCause::MajorityCannotConnect | ResignationCause::Removal
+        ) {
+            // The others notice the resignation within the fetch timeout, and then elect one of them.
             self.yields_until = now + 2 * self.timeouts.fetch;
         }
     }
 
     fn probe(&mut self, now: Instant) -> Option<ElectionAction> {
+        if matches!(self.state, RoleState::Observing { .. }) {
+            return None;
+        }
         self.probe_due.take_if(|due| *due <= now)?;
         let Some(contact) = self.live_contact(now) else {
             self.probe_ended(false, now);

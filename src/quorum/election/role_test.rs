@@ -69,6 +69,7 @@ impl Story {
             facts: VoterFacts {
                 epoch: EPOCH,
                 is_leader: false,
+                is_voter: true,
                 log_end: LOG,
                 eligibility: Eligibility::default(),
                 others: others.collect(),
@@ -591,4 +592,46 @@ fn a_follower_probes_its_leader_and_sooner_after_a_failure() {
     voter.now += ms(1000);
     voter.follows(2);
     assert_eq!(voter.wakes(), (1000, probe));
+}
+
+#[test]
+fn an_observer_stands_for_no_election_until_it_is_a_voter() {
+    let mut story = Story::new(4, 3, false);
+    story.facts.is_voter = false;
+    assert_eq!(story.acts(), []);
+    assert_eq!(story.role.deadline(), None);
+    // Its vote may be needed after a record that it lacks has made it a voter.
+    let response = story
+        .role
+        .respond(&request(1, NEWER), &story.facts, story.now);
+    assert!(response.granted);
+    story.facts.is_voter = true;
+    assert_eq!(
+        story.wakes().1,
+        [SendPreVotes([1, 2, 3].map(NodeId).into())]
+    );
+}
+
+#[test]
+fn a_single_voter_has_timers_only_while_there_are_others() {
+    let mut story = Story::new(1, 2, false);
+    let others = std::mem::take(&mut story.facts.others);
+    story.facts.is_leader = true;
+    story.acts();
+    assert_eq!(story.role.deadline(), None);
+    story.facts.others = others;
+    story.acts();
+    assert_eq!(story.wakes(), (500, vec![SendHeartbeats]));
+}
+
+#[test]
+fn an_ordered_resignation_ends_no_later_leadership() {
+    let mut story = Story::new(1, 3, false);
+    story.facts.is_leader = true;
+    story.acts();
+    let cause = ResignationCause::Removal;
+    story.role.order_resignation(EPOCH - 1, NodeId(2), cause);
+    assert_eq!(story.acts(), []);
+    story.role.order_resignation(EPOCH, NodeId(2), cause);
+    assert_eq!(story.acts(), [resigns(2, cause)]);
 }

@@ -1,26 +1,29 @@
-//! A node that is no controller follows the metadata log by Kafka's Fetch and FetchSnapshot, from
+//! A node that is no voter follows the metadata log by Kafka's Fetch and FetchSnapshot, from
 //! controllers of Barnabas or of Apache Kafka. Every response names the leader; without one, the
 //! observer asks the known controllers in turn.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use kafka_protocol::messages::fetch_response::{NodeEndpoint, PartitionData};
 use kafka_protocol::messages::fetch_snapshot_request::{self, PartitionSnapshot, TopicSnapshot};
 use kafka_protocol::messages::{BrokerId, FetchRequest, FetchSnapshotRequest, TopicName};
 use kafka_protocol::protocol::{Encodable, StrBytes};
-use tracing::{info, warn};
+use tracing::warn;
 
-use super::observer_log::ObserverLog;
+use super::log_copy::{FetchInterruption, FetchSource, LogCopy};
 use crate::base::{LeaderEpoch, NodeId, Uuid};
 use crate::client::{ClientError, Connection, HostAndPort};
 use crate::metadata::names::CLUSTER_METADATA_TOPIC;
 use crate::os::clock;
 use crate::os::node_denial::NodeDenialLog;
 use crate::protocol::error::ErrorCode;
+use crate::protocol::tags;
 use crate::quorum::fault::Fault;
-use crate::quorum::fetches::FETCH_BYTES_MAX;
+use crate::quorum::rpc::peers::decode_response;
+use crate::quorum::settings::FETCH_BYTES_MAX;
 use crate::quorum::shared::{LeaderAndEpoch, Shared};
 use crate::quorum::storage::received::check_batches;
 use crate::quorum::storage::snapshot::{self, SnapshotId};
@@ -31,35 +34,23 @@ const FETCH_WAIT: Duration = Duration::from_millis(500);
 const BACKOFF_FACTOR_MAX: u32 = 10;
 /// One of this many failures in a row is logged.
 const FAILURES_PER_WARNING: u32 = 100;
+/// The failures in a row that an election explains.
+const FAILURES_OF_ELECTION: u32 = 25;
 
-pub(crate) struct Observer {
+pub(crate) struct Observer<C> {
     shared: Arc<Shared>,
-    log: ObserverLog,
+    log: C,
     /// The leader epoch in the last response.
     epoch: i32,
     /// The number of failures since the last successful fetch.
     failures: u32,
     has_fetched: bool,
+    has_logged_leader: bool,
     denial: NodeDenialLog,
 }
 
-/// Why the observer stops fetching from a controller.
-#[derive(Debug, thiserror::Error)]
-enum FetchInterruption {
-    #[error("the controller at {0} is the leader")]
-    Redirected(HostAndPort),
-    #[error("the controller responds with {}", .0.name())]
-    Refused(ErrorCode),
-    #[error("the response is invalid: {0}")]
-    Invalid(&'static str),
-    #[error(transparent)]
-    Connection(#[from] ClientError),
-    #[error(transparent)]
-    Fault(#[from] Fault),
-}
-
-impl Observer {
-    pub(crate) fn new(shared: Arc<Shared>, log: ObserverLog) -> Self {
+impl<C: LogCopy> Observer<C> {
+    pub(crate) fn new(shared: Arc<Shared>, log: C) -> Self {
         let (_, epoch) = log.end();
         Self {
             shared,
@@ -67,6 +58,7 @@ impl Observer {
             epoch,
             failures: 0,
             has_fetched: false,
+            has_logged_leader: false,
             denial: NodeDenialLog::default(),
         }
     }
@@ -81,7 +73,7 @@ impl Observer {
                 self.controller_address(turn)
             });
             let Err(interruption) = self.follow(&address).await;
-            self.shared.publish_leader(
+            self.log.follow(
                 LeaderAndEpoch {
                     leader: None,
                     epoch: LeaderEpoch(self.epoch),
@@ -108,15 +100,10 @@ impl Observer {
                 FetchInterruption::Redirected(_)
                 | FetchInterruption::Refused(_)
                 | FetchInterruption::Invalid(_)
+                | FetchInterruption::Unusable(_)
                 | FetchInterruption::Connection(_) => {
-                    if let FetchInterruption::Refused(ErrorCode::ClusterAuthorizationFailed) =
-                        interruption
-                    {
-                        let controller = format_args!("the controller at {address}");
-                        self.denial
-                            .log(controller, "the metadata log cannot be fetched");
-                    } else if self.failures.is_multiple_of(FAILURES_PER_WARNING) {
-                        warn!(%address, "cannot fetch the metadata log: {interruption}");
+                    if self.log.depends_on_fetches() {
+                        self.log_failure(&address, &interruption);
                     }
                     self.failures += 1;
                     let backoff = self.shared.settings.timeouts.retry_backoff;
@@ -126,10 +113,42 @@ impl Observer {
         }
     }
 
+    fn log_failure(&mut self, address: &HostAndPort, interruption: &FetchInterruption) {
+        if let FetchInterruption::Refused(ErrorCode::ClusterAuthorizationFailed) = interruption {
+            let controller = format_args!("the controller at {address}");
+            self.denial
+                .log(controller, "the metadata log cannot be fetched");
+            return;
+        }
+        // The reason of the leader must not be hidden by redirections to it.
+        let is_of_leader = matches!(interruption, FetchInterruption::Unusable(_));
+        let is_first = is_of_leader && !std::mem::replace(&mut self.has_logged_leader, true);
+        let is_election = matches!(
+            interruption,
+            FetchInterruption::Refused(
+                ErrorCode::NotLeaderOrFollower
+                    | ErrorCode::FencedLeaderEpoch
+                    | ErrorCode::UnknownLeaderEpoch
+            )
+        );
+        let is_due = self.failures % FAILURES_PER_WARNING == FAILURES_OF_ELECTION;
+        if is_first || is_due || (self.failures == 0 && !is_election) {
+            warn!(%address, "cannot fetch the metadata log: {interruption}");
+        }
+    }
+
     fn controller_address(&self, turn: usize) -> HostAndPort {
         let voters = self.shared.other_voters().into_iter();
         let mut addresses = self.shared.settings.bootstrap_servers.clone();
-        addresses.extend(voters.filter_map(|voter| self.shared.voter_address(voter)));
+        addresses.extend(voters.flat_map(|voter| self.shared.addresses_of(voter)));
+        let own = &self.shared.settings.endpoints;
+        let is_own = |at: &HostAndPort| {
+            own.iter()
+                .any(|it| (&it.host, it.port) == (&at.host, at.port))
+        };
+        if !addresses.iter().all(is_own) {
+            addresses.retain(|address| !is_own(address));
+        }
         addresses
             .get(turn % addresses.len().max(1))
             .cloned()
@@ -167,58 +186,71 @@ impl Observer {
                 leader: Some(leader),
                 epoch: LeaderEpoch(self.epoch),
             };
-            self.shared
-                .publish_leader(leadership, advertised.or_else(|| Some(address.clone())));
+            // A bootstrap server may stand for several controllers.
+            let is_of_leader = self.shared.addresses_of(leader).contains(address);
+            let reached = advertised.filter(|_| !is_of_leader);
+            self.log
+                .follow(leadership, reached.or_else(|| Some(address.clone())));
             self.shared
                 .record_leader_contact(Some(partition.high_watermark));
-            self.store(partition, &mut connection).await?;
+            let log = partition.unknown_tagged_fields.get(&tags::LEADER_LOG);
+            let source = FetchSource {
+                leader: leader.0,
+                epoch: partition.current_leader.leader_epoch,
+                high_watermark: partition.high_watermark,
+                log: log.and_then(|field| decode_response(field).ok()),
+            };
+            self.store(&source, partition, &mut connection).await?;
             (self.failures, self.has_fetched) = (0, true);
             wait = FETCH_WAIT.min(self.shared.settings.timeouts.request / 2);
         }
     }
 
+    /// The address in a response precedes that in the log, which may lack the leader's last move.
     fn address_of(&self, leader: NodeId, endpoints: &[NodeEndpoint]) -> Option<HostAndPort> {
-        self.shared.voter_address(leader).or_else(|| {
-            let endpoint = endpoints
-                .iter()
-                .find(|endpoint| endpoint.node_id.0 == leader.0)?;
+        let configured = self.shared.settings.voter_addresses.get(&leader).cloned();
+        let reported = || {
+            let mut usable = endpoints.iter().filter(|it| !it.host.is_empty());
+            let endpoint = usable.find(|it| it.node_id.0 == leader.0)?;
             let (host, port) = (endpoint.host.to_string(), endpoint.port.try_into().ok()?);
             Some(HostAndPort { host, port })
-        })
+        };
+        let known = configured.or_else(reported);
+        known.or_else(|| self.shared.voter_address(leader))
     }
 
     async fn store(
         &mut self,
+        source: &FetchSource,
         partition: &PartitionData,
         connection: &mut Connection,
     ) -> Result<(), FetchInterruption> {
         let (diverging, snapshot) = (&partition.diverging_epoch, &partition.snapshot_id);
         if diverging.epoch >= 0 {
-            return Ok(self.log.truncate(diverging.epoch, diverging.end_offset)?);
+            return self.log.truncate(diverging.epoch, diverging.end_offset);
         }
         if snapshot.end_offset >= 0 {
             let id = SnapshotId {
                 end_offset: snapshot.end_offset,
                 epoch: snapshot.epoch,
             };
-            return self.fetch_snapshot(id, connection).await;
+            return self.fetch_snapshot(source, id, connection).await;
         }
         let (offset, last_epoch) = self.log.end();
-        let records = partition.records.as_deref().unwrap_or_default();
+        let records = partition.records.clone().unwrap_or_default();
         // Kafka cuts the last batch of a response at the size limit.
-        let (batches, _) = check_batches(records, offset, last_epoch..=self.epoch)
+        let (batches, _) = check_batches(&records, offset, last_epoch..=self.epoch)
             .map_err(FetchInterruption::Invalid)?;
-        self.log.append(&batches, partition.high_watermark)?;
-        self.shared.counts().fetched_records += self.log.end().0.abs_diff(offset);
-        Ok(())
+        self.log.append(source, &records, &batches).await
     }
 
     async fn fetch_snapshot(
         &mut self,
+        source: &FetchSource,
         id: SnapshotId,
         connection: &mut Connection,
     ) -> Result<(), FetchInterruption> {
-        if id.end_offset < self.log.applied_offset() || id.epoch < 0 {
+        if id.end_offset < self.log.committed_offset() || id.epoch < 0 {
             return Err(FetchInterruption::Invalid(
                 "its snapshot is older than the metadata of this node",
             ));
@@ -247,22 +279,22 @@ impl Observer {
             }
         }
         let content = snapshot::parse(&file).map_err(FetchInterruption::Invalid)?;
-        info!(
-            end_offset = id.end_offset,
-            "loading a metadata snapshot from the leader"
-        );
-        Ok(self.log.install(id, &file, &content)?)
+        self.log.install(source, id, file.into(), content).await
     }
 
     fn fetch_request(&self, version: i16, wait: Duration) -> FetchRequest {
         let settings = &self.shared.settings;
         let (offset, last_epoch) = self.log.end();
-        let partition = FetchPartition::default()
+        let mut partition = FetchPartition::default()
             .with_current_leader_epoch(self.epoch)
             .with_fetch_offset(offset)
             .with_last_fetched_epoch(last_epoch)
             .with_replica_directory_id(settings.directory_id.0.into())
-            .with_high_watermark(self.log.applied_offset());
+            .with_high_watermark(self.log.committed_offset());
+        if C::NEEDS_LEADER_LOG {
+            let fields = &mut partition.unknown_tagged_fields;
+            fields.insert(tags::LEADER_LOG, Bytes::new());
+        }
         let topic = FetchTopic::default()
             .with_topic_id(Uuid::ONE.into())
             .with_partitions(vec![partition]);

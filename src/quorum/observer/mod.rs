@@ -1,7 +1,9 @@
-//! A node that is no controller keeps a copy of the metadata log.
+//! A node that is no voter keeps a copy of the metadata log.
 //!
 //! - `fetcher`: finds the leader and fetches from it
-//! - `observer_log`: stores and applies what was fetched
+//! - `log_copy`: what it needs of the log that it extends
+//! - `observer_log`: that log on a broker
 
 pub(super) mod fetcher;
+pub(super) mod log_copy;
 pub(super) mod observer_log;

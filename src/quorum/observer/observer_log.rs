@@ -4,12 +4,17 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use bytes::Bytes;
+use tracing::info;
+
+use super::log_copy::{FetchInterruption, FetchSource, LogCopy};
+use crate::client::HostAndPort;
 use crate::os::clock;
 use crate::protocol::records::batch::Batch;
 use crate::quorum::fault::{Fault, IoContext};
-use crate::quorum::fetches::FETCH_BYTES_MAX;
 use crate::quorum::metadata_loader::MetadataLoader;
-use crate::quorum::shared::Shared;
+use crate::quorum::settings::FETCH_BYTES_MAX;
+use crate::quorum::shared::{LeaderAndEpoch, Shared};
 use crate::quorum::storage::retention;
 use crate::quorum::storage::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
 use crate::quorum::storage::state_files::{LogStart, LogStartFile};
@@ -35,25 +40,21 @@ impl ObserverLog {
         }
     }
 
-    /// The end offset of the log and the leader epoch of its last batch.
-    pub(super) fn end(&self) -> (i64, i32) {
-        let log = self.shared.log.lock();
-        (log.end_offset(), log.last_epoch())
-    }
-
     /// The offset after the last record in the metadata image.
-    pub(super) fn applied_offset(&self) -> i64 {
+    fn applied_offset(&self) -> i64 {
         self.loader.position().id.end_offset
     }
 
     /// Appends checked batches, and applies everything below the leader's high watermark.
-    pub(super) fn append(
+    fn append_and_apply(
         &mut self,
         batches: &[Batch<'_>],
         high_watermark: i64,
     ) -> Result<(), Fault> {
         for batch in batches {
-            self.shared.log.lock().append(batch.bytes())?;
+            let mut log = self.shared.log.lock();
+            log.append(batch.bytes())?;
+            self.shared.publish_voters(&log);
         }
         // A new leader of Apache Kafka reports -1 until its first commit.
         if high_watermark > 0 {
@@ -67,8 +68,7 @@ impl ObserverLog {
         self.write_snapshot_if_due()
     }
 
-    /// Removes what the leader's log does not contain, in which `epoch` ends at `end_offset`.
-    pub(super) fn truncate(&self, epoch: i32, end_offset: i64) -> Result<(), Fault> {
+    fn truncate_log(&self, epoch: i32, end_offset: i64) -> Result<(), Fault> {
         let mut log = self.shared.log.lock();
         let start = log.log_start().offset;
         let own_end = log
@@ -79,11 +79,12 @@ impl ObserverLog {
             return Err(Fault::Diverged { offset, applied });
         }
         let index = log.index_of_offset(offset);
-        log.truncate(index)
+        log.truncate(index)?;
+        self.shared.publish_voters(&log);
+        Ok(())
     }
 
-    /// Replaces the log and the metadata image by a snapshot; `content` is what `file` contains.
-    pub(super) fn install(
+    fn install_snapshot(
         &mut self,
         id: SnapshotId,
         file: &[u8],
@@ -102,10 +103,10 @@ impl ObserverLog {
         anchor.write(*disk, dir)?;
         let path = dir.join(id.file_name());
         disk.write_atomically(&path, file).context("write", &path)?;
-        self.shared
-            .log
-            .lock()
-            .reset(log_start, content.voter_info(&settings.voters))?;
+        let mut log = self.shared.log.lock();
+        log.reset(log_start, content.voter_info(&settings.voters))?;
+        self.shared.publish_voters(&log);
+        drop(log);
         anchor.current = anchor.pending.take();
         anchor.write(*disk, dir)?;
         self.loader.load_snapshot(id, content)?;
@@ -185,5 +186,57 @@ impl ObserverLog {
         }
         .write(*disk, dir)?;
         log.purge(log_start)
+    }
+}
+
+impl LogCopy for ObserverLog {
+    const NEEDS_LEADER_LOG: bool = false;
+
+    fn end(&self) -> (i64, i32) {
+        let log = self.shared.log.lock();
+        (log.end_offset(), log.last_epoch())
+    }
+
+    fn committed_offset(&self) -> i64 {
+        self.applied_offset()
+    }
+
+    fn depends_on_fetches(&self) -> bool {
+        true
+    }
+
+    fn follow(&self, leadership: LeaderAndEpoch, address: Option<HostAndPort>) {
+        self.shared.publish_leader(leadership, address);
+    }
+
+    async fn append(
+        &mut self,
+        source: &FetchSource,
+        _records: &Bytes,
+        batches: &[Batch<'_>],
+    ) -> Result<(), FetchInterruption> {
+        let (offset, _) = self.end();
+        self.append_and_apply(batches, source.high_watermark)?;
+        let records = self.end().0.abs_diff(offset);
+        self.shared.counts().fetched_records += records;
+        Ok(())
+    }
+
+    fn truncate(&self, epoch: i32, end_offset: i64) -> Result<(), FetchInterruption> {
+        Ok(self.truncate_log(epoch, end_offset)?)
+    }
+
+    async fn install(
+        &mut self,
+        _source: &FetchSource,
+        id: SnapshotId,
+        file: Bytes,
+        content: SnapshotContent,
+    ) -> Result<(), FetchInterruption> {
+        info!(
+            end_offset = id.end_offset,
+            "loading a metadata snapshot from the leader"
+        );
+        Ok(self.install_snapshot(id, &file, &content)?)
     }
 }

@@ -32,7 +32,7 @@ const PASSIVE: &str = "the metadata log of this controller is empty or incomplet
     votes nor founds a cluster until the other controllers have responded";
 
 /// The elections of this voter.
-pub(super) struct Elections {
+pub(crate) struct Elections {
     raft: Raft<RaftTypes>,
     shared: Arc<Shared>,
     peers: Peers,
@@ -72,6 +72,12 @@ impl Elections {
     /// Runs the state machine until openraft fails.
     pub(super) async fn run(&self) -> Result<(), Fault> {
         let mut server = self.raft.server_metrics();
+        if self.shared.is_only_voter() {
+            // It has stood for election at its start.
+            let elected = server.wait_for(|it| it.state == ServerState::Leader).await;
+            elected.map(drop).map_err(|_| Fault::Ended)?;
+        }
+        let (mut voters, mut others) = (self.shared.voters.subscribe(), self.shared.other_voters());
         let (mut pre_votes, mut probes) = (FuturesUnordered::new(), FuturesUnordered::new());
         loop {
             // After a stall of this thread, the answers that have arrived count before the deadline.
@@ -86,6 +92,10 @@ impl Elections {
                     biased;
                     changed = server.changed() => changed.map_err(|_| Fault::Ended)?,
                     () = self.event.notified() => {}
+                    _ = voters.changed() => {
+                        self.peers.forget_removed(&others);
+                        others = self.shared.other_voters();
+                    }
                     Some((voter, answer)) = pre_votes.next() => {
                         self.role().pre_vote_answered(voter, answer);
                     }
@@ -158,11 +168,17 @@ impl Elections {
         self.event.notify_one();
     }
 
-    /// Records a request of the current leader.
-    pub(super) fn leader_seen(&self, leader: NodeId, connection: watch::Receiver<()>) {
+    /// Makes this voter resign if it leads in `epoch` or an earlier one.
+    pub(crate) fn resign_soon(&self, epoch: i32, vote_for: NodeId, cause: ResignationCause) {
+        self.role().order_resignation(epoch, vote_for, cause);
+        self.event.notify_one();
+    }
+
+    /// Records a request of the current leader, or its response to a fetch without a `connection`.
+    pub(super) fn leader_seen(&self, leader: NodeId, connection: Option<watch::Receiver<()>>) {
         let mut state = self.state.lock();
         state.role.leader_seen(leader, clock::now());
-        state.connection = Some(connection);
+        state.connection = connection;
         self.event.notify_one();
     }
 
@@ -233,6 +249,7 @@ impl Elections {
         VoterFacts {
             epoch,
             is_leader,
+            is_voter: self.shared.is_voter(),
             log_end: self.log_end(),
             eligibility,
             others: others.collect(),
@@ -255,12 +272,9 @@ impl Elections {
     ) -> impl Future<Output = (NodeId, PreVoteAnswer)> + use<> {
         let (log_end, peers) = (self.log_end(), self.peers.clone());
         let request = VoterRequest::PreVote(PreVoteRequest {
-            cluster_id: self.shared.settings.cluster_id.clone(),
-            candidate: self.shared.settings.node_id.0,
             last_epoch: log_end.epoch,
             end_offset: log_end.offset,
-            header: peers.header(voter, peers.recent_directory(voter)),
-            is_probe,
+            ..peers.pre_vote(voter, is_probe)
         });
         async move {
             let record_directory = |response: &PreVoteResponse| {
@@ -285,18 +299,30 @@ impl Elections {
         other: NodeId,
         cause: ResignationCause,
     ) -> Result<(), Fault> {
-        let cause = match cause {
+        let reason = match cause {
+            ResignationCause::Removal => "it is to be removed from the voters",
+            ResignationCause::LaterEpoch => "a former voter has a later epoch",
             ResignationCause::NoMajorityResponds => "no majority of the controllers responds",
             ResignationCause::MajorityCannotConnect => {
                 "a majority of the controllers cannot connect to it; compare its listeners with \
                  their controller.quorum.voters"
             }
         };
-        warn!(epoch, "the leader of the quorum resigns, because {cause}");
+        let is_planned = matches!(
+            cause,
+            ResignationCause::Removal | ResignationCause::LaterEpoch
+        );
+        match is_planned {
+            true => info!(epoch, "the leader of the quorum resigns, because {reason}"),
+            false => warn!(epoch, "the leader of the quorum resigns, because {reason}"),
+        }
         // This log id is newer than any entry, also one that is appended meanwhile.
         let newest = log_id(epoch + 1, 0);
         let vote = Vote::new(newest.leader_id.term, other.0);
         let voted = self.raft.vote(VoteRequest::new(vote, Some(newest))).await;
+        if is_planned {
+            self.peers.disconnect_all();
+        }
         voted.map(drop).map_err(consensus_fault)
     }
 

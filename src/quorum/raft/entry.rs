@@ -42,6 +42,8 @@ pub(crate) struct Proposal {
     pub(crate) epoch: i32,
     pub(crate) base_offset: i64,
     pub(crate) batch: Vec<u8>,
+    /// The voters that the batch records, if it changes them.
+    pub(crate) voters: Option<Members>,
     pub(crate) stale: StaleFlag,
 }
 
@@ -108,6 +110,12 @@ impl RaftPayload<i32, Member> for Entry {
         match &self.content {
             EntryContent::Membership(members) | EntryContent::Stored(_, Some(members)) => {
                 Some(members)
+            }
+            // The log store replaces the batch of an earlier leadership.
+            EntryContent::Proposed(proposal)
+                if term_of(proposal.epoch) == self.id.leader_id.term =>
+            {
+                proposal.voters.as_ref()
             }
             EntryContent::Blank | EntryContent::Proposed(_) | EntryContent::Stored(_, None) => None,
         }

@@ -15,6 +15,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures_util::{FutureExt, TryFutureExt};
 use openraft::Raft;
 use openraft::raft::ClientWriteResult;
@@ -24,7 +25,7 @@ use tokio::sync::{Notify, oneshot};
 use super::entry::{Proposal, RaftTypes, StaleFlag};
 use crate::machine::journal::{CommitFuture, Journal, LeadershipLost, NotAppended};
 use crate::metadata::image::features::KRAFT_VERSION;
-use crate::metadata::record::Record;
+use crate::metadata::record::{NoOpRecord, Record};
 use crate::metadata::version::MetadataVersion;
 use crate::os::clock;
 use crate::os::tasks::Tasks;
@@ -34,6 +35,7 @@ use crate::protocol::records::control::ControlRecord;
 use crate::quorum::rpc::peers::Peers;
 use crate::quorum::shared::Shared;
 use crate::quorum::storage::control;
+use crate::quorum::storage::members::Members;
 
 /// The batch size from which on no further append is added to a batch
 /// (KafkaRaftClient.MAX_BATCH_SIZE_BYTES).
@@ -57,7 +59,41 @@ struct AppendQueue {
     end_offset: i64,
     /// The offset of the first record that is not yet proposed.
     proposed_until: i64,
+    /// The offset after the last record of the voters in this leadership, or 0.
+    voters_end_offset: i64,
     queue: Vec<QueuedAppend>,
+}
+
+/// Identifies the voters of a leadership between two changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct VotersVersion {
+    pub(crate) epoch: i32,
+    end_offset: i64,
+}
+
+/// The tag of the field with the version that a change of the voters is based on. It is never stored.
+const BASE_VERSION_TAG: u32 = 1001;
+
+impl VotersVersion {
+    pub(crate) fn is_committed(self, high_watermark: i64) -> bool {
+        high_watermark >= self.end_offset
+    }
+
+    /// The record with which the controller replaces these voters. The journal turns it into a
+    /// control record, or refuses it if the voters have changed meanwhile.
+    pub(crate) fn change_record(self, next: &Members) -> Record {
+        let mut tags = control::membership_tags(next);
+        tags.0.push((BASE_VERSION_TAG, self.encode()));
+        Record::NoOp(NoOpRecord { tags })
+    }
+
+    fn encode(self) -> Bytes {
+        let bytes = [
+            &self.epoch.to_be_bytes()[..],
+            &self.end_offset.to_be_bytes(),
+        ];
+        bytes.concat().into()
+    }
 }
 
 /// The records of one append. Dropping the sender reports to the caller that the append is lost.
@@ -65,8 +101,8 @@ struct AppendQueue {
 struct QueuedAppend {
     /// The encoded keys and values.
     records: Vec<(Option<[u8; 4]>, Vec<u8>)>,
-    /// Control records need a batch of their own.
-    is_control: bool,
+    /// The voters in control records, which need a batch of their own.
+    voters: Option<Members>,
     now_ms: i64,
     done: oneshot::Sender<()>,
 }
@@ -95,8 +131,17 @@ impl ProposalQueue {
             epoch,
             end_offset: offset,
             proposed_until: offset,
+            voters_end_offset: 0,
             queue: Vec::new(),
         });
+    }
+
+    /// The version of the voters including queued changes; `None` unless this node leads.
+    pub(crate) fn voters_version(&self) -> Option<VotersVersion> {
+        self.state.lock().as_ref().map(|state| VotersVersion {
+            epoch: state.epoch,
+            end_offset: state.voters_end_offset,
+        })
     }
 
     /// Returns the offset of the next record to append, or `None` when `epoch` is not the current
@@ -113,6 +158,9 @@ impl ProposalQueue {
         let state = state.as_mut().filter(|state| state.epoch == epoch);
         let state = state.ok_or(LeadershipLost)?;
         state.end_offset += i64::try_from(append.records.len()).map_err(|_| LeadershipLost)?;
+        if append.voters.is_some() {
+            state.voters_end_offset = state.end_offset;
+        }
         state.queue.push(append);
         self.queued.notify_one();
         Ok(state.end_offset)
@@ -145,9 +193,9 @@ impl AppendQueue {
         let mut batch = BatchBuilder::new(0);
         let mut taken = 0;
         while let Some(append) = self.queue.get(taken)
-            && (taken == 0 || (batch.size() < BATCH_BYTES && !append.is_control))
+            && (taken == 0 || (batch.size() < BATCH_BYTES && append.voters.is_none()))
         {
-            if append.is_control {
+            if append.voters.is_some() {
                 batch = batch.control();
             }
             for (key, value) in &append.records {
@@ -155,7 +203,7 @@ impl AppendQueue {
                 batch.append(now_ms, key, Some(value), &[]);
             }
             taken += 1;
-            if append.is_control {
+            if append.voters.is_some() {
                 break;
             }
         }
@@ -165,6 +213,7 @@ impl AppendQueue {
             epoch: self.epoch,
             base_offset,
             batch: batch.build().expect("needs no compression"),
+            voters: self.queue[0].voters.take(),
             stale: StaleFlag::default(),
         };
         let callers = self.queue.drain(..taken).map(|append| append.done);
@@ -172,7 +221,8 @@ impl AppendQueue {
     }
 }
 
-/// Proposes queued appends, one batch after the other, until the tasks are stopped.
+/// Proposes queued appends until the tasks are stopped. Each batch waits for the commit of the
+/// previous one, which changes of the voters rely on.
 pub(crate) async fn run_proposals(
     raft: Raft<RaftTypes>,
     queue: Arc<ProposalQueue>,
@@ -252,6 +302,11 @@ impl QuorumJournal {
     }
 
     fn push(&mut self, records: &[Record]) -> Result<(), NotAppended> {
+        if let [Record::NoOp(record)] = records
+            && let Some(voters) = control::membership_in_tags(&record.tags)
+        {
+            return self.push_voters(record, voters);
+        }
         let mut rest = records;
         let is_upgrade = |record: &_| requested_kraft_version(record).is_some();
         while let Some(at) = rest.iter().position(is_upgrade) {
@@ -277,13 +332,13 @@ impl QuorumJournal {
             (None, record.encode(self.metadata_version))
         });
         let records = records.collect();
-        self.push_encoded(records, false)
+        self.push_encoded(records, None)
     }
 
     fn push_encoded(
         &mut self,
         records: Vec<(Option<[u8; 4]>, Vec<u8>)>,
-        is_control: bool,
+        voters: Option<Members>,
     ) -> Result<(), NotAppended> {
         if records.iter().map(|(_, value)| value.len()).sum::<usize>() > APPEND_BYTES_MAX {
             return Err(NotAppended::Refused(ErrorCode::PolicyViolation));
@@ -291,7 +346,7 @@ impl QuorumJournal {
         let (done, committed) = oneshot::channel();
         let append = QueuedAppend {
             records,
-            is_control,
+            voters,
             now_ms: clock::wall_ms(),
             done,
         };
@@ -309,9 +364,24 @@ impl QuorumJournal {
         let version = ControlRecord::KraftVersion(version);
         let voters = self.peers.identified_voters();
         let voters = voters.expect("the controller refuses an upgrade without identified voters");
-        let (key, voters) = control::voters_record(&voters);
-        let records = vec![(Some(version.key()), version.value()), (Some(key), voters)];
-        self.push_encoded(records, true)
+        let (key, value) = control::voters_record(&voters);
+        let records = vec![(Some(version.key()), version.value()), (Some(key), value)];
+        self.push_encoded(records, Some(voters))
+    }
+
+    /// Queues the control record for a record of [`VotersVersion::change_record`].
+    fn push_voters(&mut self, record: &NoOpRecord, voters: Members) -> Result<(), NotAppended> {
+        let current = self.queue.voters_version();
+        let current = current.ok_or(NotAppended::LeadershipLost)?;
+        if !record
+            .tags
+            .0
+            .contains(&(BASE_VERSION_TAG, current.encode()))
+        {
+            return Err(NotAppended::Refused(ErrorCode::RequestTimedOut));
+        }
+        let (key, value) = control::voters_record(&voters);
+        self.push_encoded(vec![(Some(key), value)], Some(voters))
     }
 }
 

@@ -1,4 +1,4 @@
-//! The parts of a voter that implement openraft's traits or call it.
+//! The parts of a controller that implement openraft's traits or call it.
 //!
 //! - `entry`: a record batch as a Raft entry, and openraft's type parameters
 //! - `store`: openraft's log storage
@@ -7,15 +7,17 @@
 //! - `runtime`: openraft's async runtime
 //! - `journal`: proposes the appends of the controller
 //! - `voter_requests`: checks and executes the requests of other voters
+//! - `fetching`: gets the log without appends of a leader
 //! - `elections`: performs the actions of `election/`
 //! - `conversions`: between the messages of voters and openraft's types
 //! - `errors`: between faults and openraft's errors
 //! - `voter`: starts openraft and these parts, and publishes the leader
 
 mod conversions;
-mod elections;
+pub(super) mod elections;
 pub(super) mod entry;
 mod errors;
+mod fetching;
 pub(super) mod journal;
 mod runtime;
 mod state_machine;

@@ -10,6 +10,7 @@ use std::fmt::Debug;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
+use openraft::entry::RaftPayload;
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{LeaderId, LogState, OptionalSend, RaftLogReader, Vote};
 
@@ -22,12 +23,13 @@ use crate::os::clock;
 use crate::protocol::codec::RawTaggedFields;
 use crate::protocol::records::batch::Batch;
 use crate::quorum::fault::{Fault, IoContext};
-use crate::quorum::shared::{Shared, is_single_voter};
+use crate::quorum::shared::Shared;
 use crate::quorum::storage::control;
 use crate::quorum::storage::log::MetadataLog;
 use crate::quorum::storage::state_files::{
     ElectionState, LogStart, LogStartFile, QuorumState, QuorumStateFormat,
 };
+use crate::quorum::storage::voter_state::VoterState;
 
 /// The maximum size of the entries in one request to a voter, unless a single entry is larger.
 const REPLICATE_BYTES: usize = 1 << 20;
@@ -66,6 +68,12 @@ impl LogStore {
     fn append_entries(&self, entries: impl Iterator<Item = Entry>) -> Result<(), Fault> {
         let mut log = self.shared.log.lock();
         for entry in entries {
+            if entry
+                .get_membership()
+                .is_some_and(|it| it.voter_ids().count() > 1)
+            {
+                self.leave_single_voter_state(&log)?;
+            }
             let is_received = matches!(entry.content, EntryContent::Stored(..));
             let (start, bytes) = (log.end_offset(), self.complete_batch(&log, entry));
             log.append(&bytes)?;
@@ -74,6 +82,22 @@ impl LogStore {
                 true => counts.fetched_records += records,
                 false => counts.appended_records += records,
             }
+        }
+        self.shared.publish_voters(&log);
+        Ok(())
+    }
+
+    /// A single voter stores nothing about its log until another one can depend on it.
+    fn leave_single_voter_state(&self, log: &MetadataLog) -> Result<(), Fault> {
+        let Shared {
+            settings,
+            disk,
+            dir,
+            ..
+        } = &*self.shared;
+        let mut state = self.shared.voter_state.lock();
+        if state.is_of_single_voter() {
+            *state = VoterState::before_second_voter(settings, *disk, dir, log)?;
         }
         Ok(())
     }
@@ -106,7 +130,7 @@ impl LogStore {
         let format =
             QuorumStateFormat::for_kraft_version(log.kraft_version(), &self.shared.settings);
         let state = QuorumState { election, format };
-        if is_single_voter(&log, self.shared.settings.node_id) {
+        if self.shared.is_only_voter() {
             // No other voter depends on the vote of a single voter. Its epoch is final once the
             // LeaderChange batch is durable, and an older `quorum-state` never overrides the log.
             // So the file is written after that batch, and nothing waits for it.
@@ -158,6 +182,7 @@ impl LogStore {
         };
         file.write(*disk, dir)?;
         log.reset(log_start, voters)?;
+        self.shared.publish_voters(&log);
         file.pending = None;
         file.write(*disk, dir)
     }
@@ -165,7 +190,9 @@ impl LogStore {
 
 /// Returns the proposed batch, or a no-op batch if this node's earlier leadership proposed it.
 fn batch_or_no_op(proposal: Proposal, epoch: i32, end_offset: i64, now_ms: i64) -> Vec<u8> {
-    if proposal.epoch == epoch && proposal.base_offset == end_offset {
+    // A record of the voters does not depend on its offset, and openraft has already adopted them.
+    if proposal.epoch == epoch && (proposal.base_offset == end_offset || proposal.voters.is_some())
+    {
         return proposal.batch;
     }
     proposal.stale.set();
@@ -253,7 +280,9 @@ impl RaftLogStorage<RaftTypes> for LogStore {
     }
 
     async fn truncate(&mut self, from: EntryId) -> Result<(), StorageError> {
-        let truncated = self.shared.log.lock().truncate(from.index);
+        let mut log = self.shared.log.lock();
+        let truncated = log.truncate(from.index);
+        self.shared.publish_voters(&log);
         storage_result(&self.shared, truncated)
     }
 

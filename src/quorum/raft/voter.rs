@@ -1,4 +1,4 @@
-//! Runs a voter: starts openraft, publishes who leads, and requests snapshots and purges.
+//! Runs the quorum on a controller: starts openraft, publishes who leads, and requests snapshots and purges.
 //!
 //! Never hold a `borrow()` of openraft's metrics across an await, because openraft would wait for it.
 
@@ -7,10 +7,12 @@ use std::sync::Arc;
 
 use openraft::{Config, Raft, SnapshotPolicy};
 use tokio::sync::{mpsc, oneshot};
+use tracing::info;
 
 use super::elections::Elections;
 use super::entry::{RaftTypes, epoch_of};
 use super::errors::consensus_fault;
+use super::fetching::fetch_when_needed;
 use super::journal::{self, ProposalQueue};
 use super::state_machine::StateMachine;
 use super::store::LogStore;
@@ -29,7 +31,11 @@ use crate::quorum::storage::{retention, snapshot};
 /// The number of requests of other voters that may wait for the quorum thread.
 const QUEUED_REQUESTS_MAX: usize = 16;
 
-/// Handles to the parts that only a voter runs.
+const OBSERVING: &str = "this controller is no voter, and observes the quorum until \
+    `metadata-quorum add-controller` adds it. The first voters of a new cluster need \
+    controller.quorum.voters, or `format` with --standalone or --initial-controllers";
+
+/// Handles to the parts that only a controller runs, also while it is no voter.
 #[derive(Clone)]
 pub(crate) struct RunningVoter {
     pub(crate) raft: Raft<RaftTypes>,
@@ -37,6 +43,9 @@ pub(crate) struct RunningVoter {
     pub(crate) proposals: Arc<ProposalQueue>,
     pub(crate) peers: Peers,
     pub(crate) requests: mpsc::Sender<QueuedRequest>,
+    pub(crate) elections: Arc<Elections>,
+    /// Its only permit is taken during a change of the voters.
+    pub(crate) change: Arc<tokio::sync::Semaphore>,
 }
 
 impl RunningVoter {
@@ -81,12 +90,15 @@ pub(crate) async fn run_voter(
         proposals: Arc::default(),
         peers,
         requests,
+        elections: Arc::new(elections),
+        change: Arc::new(tokio::sync::Semaphore::new(1)),
     };
     ready(Ok(running.clone()));
     let RunningVoter {
         raft,
         peers,
         proposals,
+        elections,
         ..
     } = &running;
     tasks.spawn(
@@ -102,11 +114,14 @@ pub(crate) async fn run_voter(
         raft,
         shared,
         peers,
-        elections: &elections,
+        elections,
         fragments: Default::default(),
     };
-    let is_alone = shared.is_only_member();
-    if is_alone {
+    let (fetched, queued_fetches) = mpsc::channel(1);
+    if !shared.is_voter() {
+        info!("{OBSERVING}");
+    }
+    if shared.is_only_voter() {
         // It cannot lose the contact with itself.
         let leader = Some(shared.settings.node_id);
         shared.live_leader.send_replace(leader);
@@ -114,9 +129,9 @@ pub(crate) async fn run_voter(
     let result = tokio::select! {
         biased;
         result = follow_raft_state(&running, stop) => result,
-        () = requests.serve(queued) => Err(Fault::Ended),
-        // A single voter needs no timers.
-        result = elections.run(), if !is_alone => result,
+        () = requests.serve(queued, queued_fetches) => Err(Fault::Ended),
+        result = elections.run() => result,
+        fault = Box::pin(fetch_when_needed(peers, fetched)) => Err(fault),
     };
     let epoch = shared.leadership.borrow().epoch;
     shared.publish_leader(
@@ -142,15 +157,12 @@ async fn start_raft(
     peers: &Peers,
 ) -> Result<Raft<RaftTypes>, Fault> {
     let id = shared.settings.node_id.0;
-    if shared.log.lock().members().get_node(&id).is_none() {
-        return Err(Fault::NotVoter);
-    }
     let machine = StateMachine::new(shared.clone(), loader);
     let store = LogStore::new(shared.clone(), election);
     let config = Arc::new(raft_config(&shared.settings));
     let raft = Raft::new(id, config, peers.clone(), store, machine).await;
     let raft = raft.map_err(consensus_fault)?;
-    if shared.is_only_member() {
+    if shared.is_only_voter() {
         raft.trigger().elect().await.map_err(consensus_fault)?;
     }
     Ok(raft)
@@ -185,6 +197,8 @@ async fn follow_raft_state(
     let mut server = running.raft.server_metrics();
     let mut all_metrics = running.raft.metrics();
     let mut applied_leader = running.shared.applied_leader.subscribe();
+    let mut voters = running.shared.voters.subscribe();
+    let mut addresses = running.shared.addresses.subscribe();
     loop {
         publish_leadership(running).await?;
         tokio::select! {
@@ -192,6 +206,9 @@ async fn follow_raft_state(
             _ = &mut stop => return Ok(()),
             changed = server.changed() => changed.map_err(|_| Fault::Ended)?,
             changed = applied_leader.changed() => changed.map_err(|_| Fault::Ended)?,
+            // Either may have another address of the leader.
+            _ = voters.changed() => {}
+            _ = addresses.changed() => {}
             // Only the full metrics report a failure of openraft; their other changes are ignored
             // here.
             ended = all_metrics.wait_for(|metrics| metrics.running_state.is_err()) => {

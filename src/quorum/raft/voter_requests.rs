@@ -15,15 +15,17 @@ use super::elections::Elections;
 use super::entry::{Entry, EntryContent, RaftTypes, log_id};
 use super::errors::consensus_fault;
 use super::state_machine::raft_snapshot;
-use crate::base::NodeId;
+use crate::base::{NodeId, Uuid};
+use crate::protocol::records::batch::Batches;
+use crate::quorum::election::action::ResignationCause;
 use crate::quorum::fault::{Fault, IoContext};
 use crate::quorum::rpc::fragments::{Reassembled, Reassembly};
 use crate::quorum::rpc::peers::Peers;
 use crate::quorum::rpc::rejection::{RejectedRequest, RejectionLog};
 use crate::quorum::rpc::wire::{
     self, AppendBatchesRequest, AppendBatchesResponse, FragmentRequest, FragmentResponse,
-    GrantVoteRequest, GrantVoteResponse, InstallSnapshotRequest, RequestHeader, VoteState,
-    VoterRequest,
+    GrantVoteRequest, GrantVoteResponse, InstallSnapshotRequest, PreVoteRequest, RequestHeader,
+    VoteState, VoterRequest,
 };
 use crate::quorum::shared::Shared;
 use crate::quorum::storage::control;
@@ -41,6 +43,15 @@ pub(crate) struct QueuedRequest {
     pub(crate) response: oneshot::Sender<Result<Bytes, RejectedRequest>>,
 }
 
+/// Committed batches or a snapshot that this controller has fetched, as a request of the leader.
+pub(super) struct FetchedRequest {
+    pub(super) request: VoterRequest,
+    /// Whether it reaches the leader's high watermark.
+    pub(super) is_complete: bool,
+    /// Gets the epoch of this controller. The request has no effect if that is a later one.
+    pub(super) response: oneshot::Sender<Result<i32, RejectedRequest>>,
+}
+
 pub(super) struct VoterRequests<'a> {
     pub(super) raft: &'a Raft<RaftTypes>,
     pub(super) shared: &'a Arc<Shared>,
@@ -50,9 +61,24 @@ pub(super) struct VoterRequests<'a> {
 }
 
 impl VoterRequests<'_> {
-    pub(super) async fn serve(&self, mut queue: mpsc::Receiver<QueuedRequest>) {
+    pub(super) async fn serve(
+        &self,
+        mut queue: mpsc::Receiver<QueuedRequest>,
+        mut fetches: mpsc::Receiver<FetchedRequest>,
+    ) {
         let mut rejections = RejectionLog::default();
-        while let Some(request) = queue.recv().await {
+        loop {
+            let request = tokio::select! {
+                biased;
+                Some(request) = queue.recv() => request,
+                Some(fetched) = fetches.recv() => {
+                    let epoch = self.store_fetched(&fetched.request, fetched.is_complete).await;
+                    // Sending fails if appends of a leader have ended the fetches.
+                    let _ = fetched.response.send(epoch);
+                    continue;
+                }
+                else => return,
+            };
             let response = self.execute(&request.message, request.connection).await;
             if let Err(rejection) = &response {
                 rejections.log(request.peer, rejection);
@@ -73,9 +99,15 @@ impl VoterRequests<'_> {
             VoterRequest::Install(install) => self.install(&install).await,
             VoterRequest::Fragment(fragment) => self.add_fragment(&fragment, connection).await,
             VoterRequest::PreVote(probe) if probe.is_probe => {
+                self.record_address(&probe);
+                if probe.later_epoch > self.elections.epoch() {
+                    let (sender, cause) = (NodeId(probe.candidate), ResignationCause::LaterEpoch);
+                    self.elections.resign_soon(probe.later_epoch, sender, cause);
+                }
                 Ok(wire::encode_response(&self.elections.own_response()))
             }
             VoterRequest::PreVote(pre_vote) => {
+                self.record_address(&pre_vote);
                 // The sender has no leader. If this voter leads, it contacts the sender at once.
                 self.peers.voter_returned();
                 self.raft
@@ -88,10 +120,66 @@ impl VoterRequests<'_> {
         }
     }
 
+    /// Stores what this controller has fetched, and returns its epoch. Nothing is acknowledged, so
+    /// a controller that may have lost its promises does this too.
+    async fn store_fetched(
+        &self,
+        request: &VoterRequest,
+        is_complete: bool,
+    ) -> Result<i32, RejectedRequest> {
+        self.check_content(request)?;
+        let (leader, own) = match request {
+            VoterRequest::Append(append) => match self.append_entries(append).await? {
+                AppendEntriesResponse::Success => (&append.vote, append.vote.clone()),
+                AppendEntriesResponse::HigherVote(own) => (&append.vote, (&own).into()),
+                AppendEntriesResponse::PartialSuccess(_) | AppendEntriesResponse::Conflict => {
+                    return Err(RejectedRequest::Diverged);
+                }
+            },
+            VoterRequest::Install(install) => {
+                (&install.vote, self.install_snapshot(install).await?)
+            }
+            VoterRequest::Vote(_) | VoterRequest::PreVote(_) | VoterRequest::Fragment(_) => {
+                return Err(RejectedRequest::Invalid("it is never fetched"));
+            }
+        };
+        // A voter is in contact with a leader only if the requests of that leader arrive.
+        if own.epoch == leader.epoch && !self.shared.is_voter() {
+            self.elections.leader_seen(NodeId(leader.leader), None);
+            if is_complete {
+                // A directory that is not among the current voters has promised nothing.
+                self.shared.voter_state.lock().caught_up()?;
+            }
+        }
+        Ok(own.epoch)
+    }
+
+    /// Remembers the listeners of a voter that has moved.
+    fn record_address(&self, request: &PreVoteRequest) {
+        let sender = NodeId(request.candidate);
+        let voters = self.shared.voters.borrow();
+        let recorded = voters.members.get_node(&sender.0);
+        let Some(recorded) = recorded.filter(|it| it.directory == request.directory) else {
+            return;
+        };
+        let is_new = recorded.endpoints != request.endpoints;
+        drop(voters);
+        let endpoints = if is_new { &request.endpoints[..] } else { &[] };
+        if sender != self.shared.settings.node_id {
+            let addresses = &self.shared.addresses;
+            addresses.send_if_modified(|learned| learned.announce(sender, endpoints));
+        }
+    }
+
     fn decode_and_check(&self, message: &[u8]) -> Result<VoterRequest, RejectedRequest> {
         let request = VoterRequest::decode(message)?;
         self.check_parties(&request)?;
-        self.check_origin(&request)?;
+        self.check_content(&request)?;
+        Ok(request)
+    }
+
+    fn check_content(&self, request: &VoterRequest) -> Result<(), RejectedRequest> {
+        self.check_origin(request)?;
         if !request.has_possible_numbers() {
             return Err(RejectedRequest::Invalid(
                 "its epochs and offsets contradict each other",
@@ -105,7 +193,7 @@ impl VoterRequests<'_> {
                 theirs: position.end_offset,
             });
         }
-        Ok(request)
+        Ok(())
     }
 
     fn check_origin(&self, request: &VoterRequest) -> Result<(), RejectedRequest> {
@@ -129,7 +217,7 @@ impl VoterRequests<'_> {
             return Err(RejectedRequest::Cluster { theirs, ours });
         }
         let (header, actual) = (request.header(), self.shared.settings.node_id.0);
-        let ours = self.shared.voter_ids();
+        let (ours, is_voter) = (self.shared.voter_ids(), self.shared.is_voter());
         // Earlier releases send no header.
         if *header != RequestHeader::default() {
             if header.receiver != actual {
@@ -139,14 +227,34 @@ impl VoterRequests<'_> {
             // Voters in the log may have changed, and the leader then sends the newer ones.
             let log = self.shared.log.lock();
             let are_in_log = log.voter_history().newest().from_records && log.end_offset() > 0;
-            if header.voters != ours && !are_in_log {
+            if header.voters != ours && !are_in_log && is_voter {
                 let theirs = header.voters.iter().copied().take(64).collect();
                 return Err(RejectedRequest::Voters { theirs, ours });
             }
         }
-        match request.sender() != actual && ours.contains(&request.sender()) {
+        self.check_directory(header)?;
+        // The sender may have become a voter by a record that this log lacks. A leader probes its
+        // own address.
+        let sender = request.sender();
+        let may_be_voter = ours.contains(&sender) || !is_voter || self.shared.kraft_version() > 0;
+        let is_probe = matches!(request, VoterRequest::PreVote(it) if it.is_probe);
+        match (sender >= 0 && sender != actual && may_be_voter) || is_probe {
             true => Ok(()),
-            false => Err(RejectedRequest::NotVoter(request.sender())),
+            false => Err(RejectedRequest::NotVoter(sender)),
+        }
+    }
+
+    /// A controller acts as a voter for a sender whose log names its directory, even if its own log
+    /// does not yet. It never stands in for another directory with its id.
+    fn check_directory(&self, header: &RequestHeader) -> Result<(), RejectedRequest> {
+        let meant = header.recorded_directory;
+        let is_meant_by_id =
+            meant == Uuid::ZERO || !self.shared.voter_state.lock().is_bound_to_directory();
+        match meant == self.shared.settings.directory_id.0
+            || (is_meant_by_id && self.shared.is_voter())
+        {
+            true => Ok(()),
+            false => Err(RejectedRequest::Observer),
         }
     }
 
@@ -195,9 +303,12 @@ impl VoterRequests<'_> {
             Some(newer) => AppendEntriesResponse::HigherVote(newer),
             None => self.append_entries(&request).await?,
         };
+        if response == AppendEntriesResponse::Success {
+            self.record_catching_up(&request)?;
+        }
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
             self.elections
-                .leader_seen(NodeId(request.vote.leader), connection);
+                .leader_seen(NodeId(request.vote.leader), Some(connection));
             let committed = request.committed.end_offset;
             self.shared.record_leader_contact(Some(committed));
         }
@@ -223,11 +334,6 @@ impl VoterRequests<'_> {
         };
         let last = append.entries.last().map(|entry| entry.id);
         let last = last.or(append.prev_log_id);
-        // A new leader learns what its predecessors have committed only with its own first commit.
-        let has_all_committed = append.leader_commit.is_some()
-            && request.committed.epoch == request.vote.epoch
-            && last >= append.leader_commit;
-        let committed = append.leader_commit;
         let response = self.raft.append_entries(append).await;
         let response = response.map_err(consensus_fault)?;
         if response == AppendEntriesResponse::Success && last.is_some() {
@@ -236,13 +342,25 @@ impl VoterRequests<'_> {
                 *self.fragments.lock() = Reassembly::default();
             }
             self.adopt_origin(&request.header)?;
-            if has_all_committed {
-                self.shared.voter_state.lock().caught_up()?;
-                let end = committed.and_then(|id| self.shared.log.lock().end_offset_of(id.index));
-                self.shared.record_leader_commit(end.unwrap_or(i64::MAX));
-            }
         }
         Ok(response)
+    }
+
+    /// Records that this voter has all committed records, if an accepted append shows that.
+    fn record_catching_up(&self, request: &AppendBatchesRequest) -> Result<(), Fault> {
+        let batches = Batches::new(&request.batches).count();
+        let last_index = request.before.index.max(-1) + i64::try_from(batches).unwrap_or(0);
+        // A new leader learns what its predecessors have committed only with its own first commit.
+        let committed = &request.committed;
+        let id = committed.entry_id();
+        if let Some(id) = id.filter(|_| committed.epoch == request.vote.epoch)
+            && last_index >= committed.index
+        {
+            self.shared.voter_state.lock().caught_up()?;
+            let end = self.shared.log.lock().end_offset_of(id.index);
+            self.shared.record_leader_commit(end.unwrap_or(i64::MAX));
+        }
+        Ok(())
     }
 
     /// Takes over the origin of a leader whose log this voter now shares.
@@ -370,7 +488,7 @@ impl VoterRequests<'_> {
             ));
         }
         self.elections
-            .leader_seen(NodeId(vote.leader), connection.clone());
+            .leader_seen(NodeId(vote.leader), Some(connection.clone()));
         self.shared.record_leader_contact(None);
         let mut response = FragmentResponse::default();
         let reassembled = self.fragments.lock().add(fragment);
@@ -399,12 +517,23 @@ impl VoterRequests<'_> {
     }
 
     async fn install(&self, request: &InstallSnapshotRequest) -> Result<Bytes, RejectedRequest> {
+        let own_vote = match self.check_leader(&request.vote)? {
+            Some(newer) => VoteState::from(&newer),
+            None => self.install_snapshot(request).await?,
+        };
+        Ok(wire::encode_response(&own_vote))
+    }
+
+    /// Returns the vote of this controller, which is that of the leader unless it has a later one.
+    async fn install_snapshot(
+        &self,
+        request: &InstallSnapshotRequest,
+    ) -> Result<VoteState, RejectedRequest> {
         // A snapshot that openraft refuses must not remain beside a log that ends before it.
         let own_vote = self.raft.with_raft_state(|state| *state.vote_ref()).await;
-        let own_vote = own_vote.map_err(consensus_fault)?;
-        let own_vote = VoteState::from(&self.check_leader(&request.vote)?.unwrap_or(own_vote));
+        let own_vote = VoteState::from(&own_vote.map_err(consensus_fault)?);
         if request.vote.epoch < own_vote.epoch {
-            return Ok(wire::encode_response(&own_vote));
+            return Ok(own_vote);
         }
         let last = &request.last;
         let end = EpochAndOffset {
@@ -423,7 +552,7 @@ impl VoterRequests<'_> {
             .await;
         let response = response.map_err(consensus_fault)?;
         self.adopt_origin(&request.header)?;
-        Ok(wire::encode_response(&VoteState::from(&response.vote)))
+        Ok(VoteState::from(&response.vote))
     }
 }
 

@@ -70,6 +70,7 @@ impl Rebuild<'_> {
         let rebuilds = self.highest(|copy| copy.rebuilds) + 1;
         let state = VoterFile {
             is_catching_up: false,
+            is_bound_to_directory: false,
             newest_rebuild: rebuilds,
             origin: LogOrigin::unique(rebuilds, random::random_uuid().0),
         };

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::peers::{RequestError, ResponseFuture, VoterTransport};
 use crate::base::NodeId;
 use crate::client::ConnectionPool;
-use crate::protocol::voter::VoterMessageRequest;
+use crate::protocol::voter::{VoterMessageRequest, VoterMessageResponse};
 use crate::quorum::shared::Shared;
 
 /// Keeps the connections open between requests: to a follower, a closed connection means that its
@@ -46,13 +46,22 @@ impl VoterConnections {
             .pool
             .call(voter, &address, &VoterMessageRequest(message), timeout)
             .await;
-        let response = response.map_err(RequestError::failed)?;
-        match response.error_code {
-            0 => Ok(response.content),
-            _ => Err(RequestError::Refused(
-                String::from_utf8_lossy(&response.content).replace(char::is_control, " "),
-            )),
+        let content = response.map_err(RequestError::failed).and_then(content_of);
+        if content.is_err() {
+            let (addresses, all) = (&self.shared.addresses, self.shared.addresses_of(voter));
+            addresses.send_if_modified(|learned| learned.record_failure(voter, &address, &all));
         }
+        content
+    }
+}
+
+/// The message in a response, or the reason for its refusal.
+pub(crate) fn content_of(response: VoterMessageResponse) -> Result<Bytes, RequestError> {
+    match response.error_code {
+        0 => Ok(response.content),
+        _ => Err(RequestError::Refused(
+            String::from_utf8_lossy(&response.content).replace(char::is_control, " "),
+        )),
     }
 }
 

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::rejection::{RejectedRequest, STOPPING};
-use super::wire::RequestHeader;
+use super::wire::{PreVoteRequest, RequestHeader};
 use crate::base::{NodeId, Uuid};
 use crate::os::clock;
 use crate::protocol::codec::{self, Field};
@@ -154,13 +154,60 @@ impl Peers {
     /// The header of a request to the voter with this id and directory.
     pub(crate) fn header(&self, voter: NodeId, directory: Uuid) -> RequestHeader {
         let origin = self.shared.voter_state.lock().origin();
+        let recorded = self
+            .shared
+            .voters
+            .borrow()
+            .members
+            .get_node(&voter.0)
+            .map(|it| it.directory);
         RequestHeader {
             receiver: voter.0,
+            recorded_directory: recorded.unwrap_or_default(),
             receiver_directory: directory,
             voters: self.shared.voter_ids(),
             rebuilds: origin.rebuilds,
             origin: origin.id,
         }
+    }
+
+    /// A pre-vote or a probe, without the end of the log.
+    pub(crate) fn pre_vote(&self, voter: NodeId, is_probe: bool) -> PreVoteRequest {
+        let settings = &self.shared.settings;
+        PreVoteRequest {
+            cluster_id: settings.cluster_id.clone(),
+            candidate: settings.node_id.0,
+            header: self.header(voter, self.recent_directory(voter)),
+            is_probe,
+            directory: settings.directory_id.0,
+            endpoints: self.shared.unrecorded_endpoints(),
+            ..PreVoteRequest::default()
+        }
+    }
+
+    /// Closes the connections to the other voters, which then elect another leader at once.
+    pub(crate) fn disconnect_all(&self) {
+        let voters = self.shared.other_voters().into_iter();
+        voters.for_each(|voter| self.transport.disconnect(voter));
+    }
+
+    /// Forgets and disconnects the nodes that were among `former` and are no voters any more. A
+    /// removed voter thus loses its leader, and fetches the record of its removal.
+    pub(crate) fn forget_removed(&self, former: &[NodeId]) {
+        let voters = self.shared.other_voters();
+        for removed in former.iter().filter(|id| !voters.contains(id)) {
+            self.activities.lock().remove(removed);
+            self.transport.disconnect(*removed);
+        }
+    }
+
+    /// Records a response that has arrived on another connection.
+    pub(crate) fn record_response(&self, voter: NodeId) {
+        let activity = VoterActivity {
+            last_response: Some(clock::now()),
+            ..VoterActivity::default()
+        };
+        self.activities.lock().insert(voter, activity);
     }
 
     /// Sends an encoded request that makes the receiver process `work_bytes`.

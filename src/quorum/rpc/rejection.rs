@@ -36,6 +36,11 @@ pub(crate) enum RejectedRequest {
     #[error("the receiver has no other voter with node.id={0}")]
     NotVoter(i32),
     #[error(
+        "the receiver has another metadata directory than the voter with its id, and only observes \
+         the quorum; after a replaced disk, remove the voter and add it again"
+    )]
+    Observer,
+    #[error(
         "the receiver may have lost records or votes, and takes part once enough other controllers \
          have responded to it"
     )]
@@ -70,8 +75,6 @@ impl RejectedRequest {
     pub(crate) fn message_for_sender(&self) -> String {
         if self.is_due_to_stop() {
             STOPPING.to_owned()
-        } else if matches!(self, Self::Fault(Fault::NotVoter)) {
-            "the receiver is not among the voters".to_owned()
         } else if matches!(self, Self::Fault(_)) {
             "the receiver cannot store the request; its log has the cause".to_owned()
         } else {

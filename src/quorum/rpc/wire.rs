@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use crate::base::Uuid;
 use crate::protocol::codec::{self, Field, Malformed, message};
+use crate::protocol::records::control::VoterEndpoint;
 use crate::quorum::storage::origin::LogOrigin;
 
 message! {
@@ -21,6 +22,18 @@ message! {
         voters: Vec<i32>,
         rebuilds: i32,
         origin: i64,
+    } tagged {
+        // The directory that the sender's log has for the receiver; zero for static voters.
+        0 recorded_directory: Uuid,
+    }
+
+    /// What a controller that fetches needs beside the records. `index` is the Raft index of the
+    /// first batch in the response, or of the batch after the snapshot that the response names.
+    pub(crate) struct LeaderLog {
+        index: i64,
+        rebuilds: i32,
+        origin: i64,
+        kraft_version: i16,
     }
 
     /// A Raft vote: the leader epoch, with an accepted leader or a candidate that got the vote.
@@ -61,6 +74,11 @@ message! {
         0 header: RequestHeader,
         // A follower only checks that it can reach its leader.
         1 is_probe: bool,
+        // The directory and the listeners of a sender whose address is not the one in its log.
+        2 directory: Uuid,
+        3 endpoints: Vec<VoterEndpoint>,
+        // The epoch of a sender that is no voter, if it is later than that of its leader.
+        4 later_epoch: i32,
     }
 
     /// The response to a pre-vote, with the leader that the voter is in contact with, if any.
@@ -76,6 +94,7 @@ message! {
         2 last_epoch: i32,
         3 knows_lost_promises: bool,
         4 was_formatted: bool,
+        5 follows_voter_changes: bool,
     }
 
     /// A request of a candidate for a vote.
@@ -211,7 +230,7 @@ impl VoterRequest {
                 message.vote.epoch
             }
             Self::Vote(_) | Self::Install(_) => return false,
-            Self::PreVote(_) => return true,
+            Self::PreVote(message) => return message.later_epoch < i32::MAX / 2,
         };
         let is_possible = |at: &&EntryPosition| {
             at.index < 0

@@ -115,7 +115,7 @@ pub(crate) fn read_membership_tag(record: &ControlRecord, value: &[u8]) -> Optio
     membership_in_tags(&codec::decode::<RawTaggedFields>(tags, 0, true).ok()?)
 }
 
-fn membership_tags(members: &Members) -> RawTaggedFields {
+pub(crate) fn membership_tags(members: &Members) -> RawTaggedFields {
     let mut exact = Vec::new();
     codec::encode(&ExactMembership::from(members), 0, true, &mut exact);
     RawTaggedFields(vec![(MEMBERSHIP_TAG, Bytes::from(exact))])
@@ -224,7 +224,7 @@ fn membership_in_no_op(value: &[u8]) -> Option<Members> {
     membership_in_tags(&record.tags)
 }
 
-fn membership_in_tags(tags: &RawTaggedFields) -> Option<Members> {
+pub(crate) fn membership_in_tags(tags: &RawTaggedFields) -> Option<Members> {
     let (_, bytes) = tags.0.iter().find(|(tag, _)| *tag == MEMBERSHIP_TAG)?;
     let exact: ExactMembership = codec::decode(bytes, 0, true).ok()?;
     Some(exact.into())

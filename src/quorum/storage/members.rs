@@ -5,11 +5,10 @@ use openraft::Membership;
 use crate::base::{NodeId, Uuid};
 use crate::protocol::records::control::VoterEndpoint;
 
-/// The voters and learners. The log stores openraft's own type, because a change of voters passes
-/// through joint configurations that Kafka's voter set cannot represent.
+/// The voters, as openraft's own type.
 pub(crate) type Members = Membership<i32, Member>;
 
-/// The directory id and the listeners of a voter or learner (KIP-853).
+/// The directory id and the listeners of a voter (KIP-853).
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub(crate) struct Member {
     pub(crate) directory: Uuid,

@@ -7,12 +7,14 @@
 
 use std::path::{Path, PathBuf};
 
+use tracing::info;
+
 use super::log::{MetadataLog, MetadataLogConfig};
 use super::snapshot::{self, SnapshotContent, SnapshotId};
 use super::state_files::{ElectionState, LogStart, LogStartFile, QuorumState, QuorumStateFormat};
 use super::voter_history::VoterInfo;
-use super::voter_state::VoterState;
-use crate::os::disk::Disk;
+use super::voter_state::{VoterFile, VoterState};
+use crate::os::disk::{Disk, with_suffix};
 use crate::quorum::fault::{Fault, IoContext};
 use crate::quorum::settings::Settings;
 
@@ -49,8 +51,14 @@ pub(crate) fn open(settings: &Settings, disk: Disk) -> Result<OpenedLog, Fault> 
     };
     let saved = LogStartFile::read(disk, &dir)?;
     let mut log = MetadataLog::open(config, voters.clone(), first_offset_to_load(saved, newest))?;
-    let has_other_voters = log.members().nodes().count() > 1;
-    if has_other_voters {
+    let is_listed = log.members().get_node(&settings.node_id.0).is_some();
+    let is_of_broker = !is_listed && log.end_offset() > 0 && !VoterFile::exists(disk, &dir);
+    if settings.is_controller && is_of_broker {
+        drop(log);
+        discard_copy_of_broker(disk, settings, &dir)?;
+        return open(settings, disk);
+    }
+    if log.members().nodes().count() > 1 || !is_listed {
         // Other voters count everything in this log as durable, but data read back after a restart
         // may never have been synced. A single voter needs no sync here: its first batch is synced,
         // and with it all earlier ones.
@@ -62,13 +70,14 @@ pub(crate) fn open(settings: &Settings, disk: Disk) -> Result<OpenedLog, Fault> 
     let stored_election = QuorumState::read(disk, &dir)?;
     let election = restored_election(&log, newest, stored_election);
     let mut voter_state = VoterState::default();
-    if settings.is_voter && has_other_voters {
-        voter_state = VoterState::open(settings, disk, &dir, &log)?;
-        if stored_election.is_none() {
-            // As in Kafka, a voter has this file before its first vote.
-            let format = QuorumStateFormat::for_kraft_version(log.kraft_version(), settings);
-            QuorumState { election, format }.write(disk, &dir)?;
-        }
+    match settings.is_controller {
+        true => voter_state = VoterState::open(settings, disk, &dir, &log)?,
+        false => VoterFile::remove(disk, &dir)?,
+    }
+    if stored_election.is_none() && !voter_state.is_of_single_voter() {
+        // As in Kafka, a voter has this file before its first vote.
+        let format = QuorumStateFormat::for_kraft_version(log.kraft_version(), settings);
+        QuorumState { election, format }.write(disk, &dir)?;
     }
     Ok(OpenedLog {
         dir,
@@ -77,6 +86,22 @@ pub(crate) fn open(settings: &Settings, disk: Disk) -> Result<OpenedLog, Fault> 
         voter_state,
         snapshot: newest.zip(content),
     })
+}
+
+/// Deletes the log of a broker that has become a controller. It has only what the voters have, and
+/// lacks their Raft indexes. The new name is that of a partition that the next start would delete.
+fn discard_copy_of_broker(disk: Disk, settings: &Settings, dir: &Path) -> Result<(), Fault> {
+    info!("this node has been a broker; as a controller it copies the metadata log again");
+    let discarded = with_suffix(dir, &format!(".{:032x}-delete", 0));
+    if disk.exists(&discarded) {
+        disk.remove_dir_all(&discarded)
+            .context("remove", &discarded)?;
+    }
+    disk.rename(dir, &discarded).context("move", dir)?;
+    disk.sync_dir(&settings.dir)
+        .context("sync", &settings.dir)?;
+    disk.remove_dir_all(&discarded)
+        .context("remove", &discarded)
 }
 
 /// Writes `partition.metadata` without a sync; an empty file is rewritten at the next start.

@@ -11,6 +11,7 @@ use super::scan::{self, ExpectedBatch};
 use super::segment::{file_name, offset_in_file_name};
 use super::snapshot;
 use super::state_files::QuorumState;
+use super::voter_state::VoterFile;
 use crate::base::NodeId;
 use crate::metadata::record::Record;
 use crate::os::disk::{Disk, OpenMode};
@@ -40,6 +41,8 @@ pub(crate) enum StoredVoters {
     },
     /// Only a snapshot is left, as on a broker. It names the controllers that have registered.
     Registered(VoterIds),
+    /// This controller has observed a quorum whose log has no voter set.
+    Observed,
 }
 
 impl StoredVoters {
@@ -55,6 +58,9 @@ impl StoredVoters {
             return Ok(Self::EmptyLog);
         }
         let state = QuorumState::read_voters(disk, &dir)?;
+        // The voters in the log may have changed since the last vote.
+        let is_dynamic = VoterFile::read(disk, &dir)?.is_bound_to_directory;
+        let expected = expected.filter(|_| !is_dynamic);
         if let Some((_, voters)) = state.as_ref().filter(|(_, it)| Some(it) == expected) {
             return Ok(Self::Configured {
                 voters: voters.clone(),
@@ -68,6 +74,9 @@ impl StoredVoters {
         }
         if !log.has_records {
             return Ok(Self::EmptyLog);
+        }
+        if is_dynamic {
+            return Ok(Self::Observed);
         }
         let Some((epoch, voters)) = state.or_else(|| log.newest_leader.clone()) else {
             return Ok(Self::Registered(log.registered));

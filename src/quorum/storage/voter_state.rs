@@ -1,4 +1,4 @@
-//! What one of several voters stores about its log, so that a restart makes it neither a reliable
+//! What one of several controllers stores about its log, so that a restart makes it neither a reliable
 //! voter too early nor willing to overwrite committed records. Kafka ignores both files.
 //!
 //! - `quorum-voter` (JSON, synced) has the origin of the log, and whether the voter is catching up:
@@ -14,6 +14,7 @@ use super::eligibility::{Eligibility, LostPromises};
 use super::log::MetadataLog;
 use super::origin::LogOrigin;
 use super::state_files::{QuorumState, read_json_file};
+use crate::base::Uuid;
 use crate::os::disk::{Disk, File, OpenMode};
 use crate::protocol::records::checksum::crc32c;
 use crate::quorum::fault::{Fault, IoContext};
@@ -30,11 +31,32 @@ pub(crate) struct VoterFile {
     pub(crate) origin: LogOrigin,
     /// The most rebuilds of any voter's log. A log with fewer was given up and must not lead again.
     pub(crate) newest_rebuild: i32,
+    /// Whether this controller is a voter only where the log names its directory (KIP-853). One that
+    /// has joined by `controller.quorum.voters` on a new disk is a voter by its id alone, until it is
+    /// removed.
+    #[serde(default)]
+    pub(crate) is_bound_to_directory: bool,
 }
 
 impl VoterFile {
     pub(crate) fn read(disk: Disk, dir: &Path) -> Result<Self, Fault> {
         Ok(read_json_file(disk, dir, VOTER_FILE)?.unwrap_or_default())
+    }
+
+    pub(crate) fn exists(disk: Disk, dir: &Path) -> bool {
+        disk.exists(&dir.join(VOTER_FILE))
+    }
+
+    /// Removes the state of a former controller, whose log no longer has the Raft indexes of the quorum.
+    pub(crate) fn remove(disk: Disk, dir: &Path) -> Result<(), Fault> {
+        if !Self::exists(disk, dir) {
+            return Ok(());
+        }
+        let paths = [COMMITTED_FILE, VOTER_FILE].map(|name| dir.join(name));
+        for path in paths.iter().filter(|path| disk.exists(path)) {
+            disk.remove_file(path).context("remove", path)?;
+        }
+        disk.sync_dir(dir).context("sync", dir)
     }
 
     pub(crate) fn write(&self, disk: Disk, dir: &Path) -> Result<(), Fault> {
@@ -45,7 +67,7 @@ impl VoterFile {
     }
 }
 
-/// The state of this voter. A single voter and an observer have the default, which stores nothing.
+/// The state of this voter. A single voter and a broker store nothing.
 #[derive(Debug, Default)]
 pub(crate) struct VoterState {
     files: Option<Files>,
@@ -63,8 +85,46 @@ struct Files {
 }
 
 impl VoterState {
-    /// Reads the state of one of several voters, and compares it with the opened log in `dir`.
+    /// Reads the state of a controller, and compares it with the opened log in `dir`.
     pub(crate) fn open(
+        settings: &Settings,
+        disk: Disk,
+        dir: &Path,
+        log: &MetadataLog,
+    ) -> Result<Self, Fault> {
+        let stored = match log.end_offset() {
+            0 => VoterFile::default(),
+            _ => VoterFile::read(disk, dir)?,
+        };
+        let single = Self {
+            stored,
+            ..Self::default()
+        };
+        match single.is_voter(log, settings) && log.members().voter_ids().count() == 1 {
+            true => Ok(single),
+            false => Self::open_files(settings, disk, dir, log),
+        }
+    }
+
+    /// Whether this is the state of a single voter, which has no files.
+    pub(crate) fn is_of_single_voter(&self) -> bool {
+        self.files.is_none()
+    }
+
+    /// Creates the state of a single voter that is about to add a second one.
+    pub(crate) fn before_second_voter(
+        settings: &Settings,
+        disk: Disk,
+        dir: &Path,
+        log: &MetadataLog,
+    ) -> Result<Self, Fault> {
+        let mut state = Self::open_files(settings, disk, dir, log)?;
+        state.caught_up()?;
+        state.keep_log_of_single_voter(settings, log)?;
+        Ok(state)
+    }
+
+    fn open_files(
         settings: &Settings,
         disk: Disk,
         dir: &Path,
@@ -92,8 +152,10 @@ impl VoterState {
             state.start_catching_up()?;
             state.write_committed_offset(end)?;
         }
+        state.update_binding(log, settings)?;
         let last_voters = QuorumState::read_voters(disk, dir)?;
-        if end > 0 && last_voters.is_some_and(|(_, voters)| voters == [settings.node_id].into()) {
+        let was_single = last_voters.is_some_and(|(_, it)| it == [settings.node_id].into());
+        if end > 0 && was_single && log.kraft_version() == 0 {
             state.keep_log_of_single_voter(settings, log)?;
         }
         Ok(state)
@@ -105,13 +167,46 @@ impl VoterState {
         settings: &Settings,
         log: &MetadataLog,
     ) -> Result<(), Fault> {
-        self.record_commit(log.end_offset(), log)?;
+        self.record_commit(log.end_offset(), log, settings)?;
         if !self.stored.origin.is_known() {
             self.set_origin(LogOrigin::unique(0, settings.directory_id.0.0))?;
         }
         self.files.as_ref().map_or(Ok(()), |files| {
             let synced = files.committed.sync_data();
             synced.context("sync", &files.dir.join(COMMITTED_FILE))
+        })
+    }
+
+    /// Whether this node is a voter at the end of its log.
+    pub(crate) fn is_voter(&self, log: &MetadataLog, settings: &Settings) -> bool {
+        let Some(listed) = log.members().get_node(&settings.node_id.0) else {
+            return false;
+        };
+        let is_this_node = [Uuid::ZERO, settings.directory_id.0].contains(&listed.directory)
+            || !self.stored.is_bound_to_directory;
+        // A log that is being copied passes through the time in which its first voter was alone.
+        let is_history = self.is_catching_up()
+            && log.kraft_version() > 0
+            && log.members().voter_ids().count() == 1;
+        settings.is_controller && is_this_node && !is_history
+    }
+
+    pub(crate) fn is_bound_to_directory(&self) -> bool {
+        self.stored.is_bound_to_directory
+    }
+
+    /// Binds this controller to its directory once the committed voters name that, or lack its id.
+    fn update_binding(&mut self, log: &MetadataLog, settings: &Settings) -> Result<(), Fault> {
+        let last = log.index_of_offset(self.committed_offset).checked_sub(1);
+        let voters = &log.voter_history().at(last).1.voters;
+        let is_bound_to_directory = match voters.get_node(&settings.node_id.0) {
+            Some(listed) if listed.directory == Uuid::ZERO => false,
+            Some(listed) if listed.directory != settings.directory_id.0 => return Ok(()),
+            Some(_) | None => true,
+        };
+        self.store(VoterFile {
+            is_bound_to_directory,
+            ..self.stored
         })
     }
 
@@ -183,19 +278,26 @@ impl VoterState {
     }
 
     /// Records that the batches before `offset` are committed. They must be durable in `log`.
-    pub(crate) fn record_commit(&mut self, offset: i64, log: &MetadataLog) -> Result<(), Fault> {
+    pub(crate) fn record_commit(
+        &mut self,
+        offset: i64,
+        log: &MetadataLog,
+        settings: &Settings,
+    ) -> Result<(), Fault> {
         if self.files.is_none() {
             return Ok(());
         }
+        // An observer waits for the origin of the leader, which may no longer have the first batch.
         if !self.stored.origin.is_known()
+            && self.is_voter(log, settings)
             && let Some(first) = log.position_of(0).filter(|it| it.base_offset == 0)
         {
             self.set_origin(LogOrigin::of_first_batch(first.checksum))?;
         }
-        match offset > self.committed_offset {
-            true => self.write_committed_offset(offset),
-            false => Ok(()),
+        if offset > self.committed_offset {
+            self.write_committed_offset(offset)?;
         }
+        self.update_binding(log, settings)
     }
 
     fn write_committed_offset(&mut self, offset: i64) -> Result<(), Fault> {

@@ -55,7 +55,7 @@ const REFUSED: &[(&str, Mistake, &str)] = &[
     (
         VOTERS,
         Value("{id}@127.0.0.1:1,4@127.0.0.1:2"),
-        "voters cannot be added or removed",
+        "voters change with `metadata-quorum add-controller`",
     ),
     ("process.roles", Value("broker"), "process.roles"),
     ("process.roles", Value("controller"), "process.roles"),
@@ -171,7 +171,7 @@ fn a_first_start_without_voters_founds_no_cluster() {
             "controller.quorum.voter resembles",
         ),
         (
-            manual.file_with(2, VOTERS, LeftOut) + &servers,
+            manual.file_with(2, VOTERS, Misspelled) + &servers,
             "not among the voters",
         ),
         (manual.file_with(2, "node.id", LeftOut), "node.id"),

@@ -252,6 +252,8 @@ fn add_cluster_requests(requests: &mut RequestsByApi) {
     add_request(requests, 0, |_| {
         UnregisterBrokerRequest::default().with_broker_id(BrokerId(77))
     });
+    add_request(requests, 0, |_| AddRaftVoterRequest::default());
+    add_request(requests, 0, |_| RemoveRaftVoterRequest::default());
 }
 
 fn add_classic_group_requests(requests: &mut RequestsByApi) {

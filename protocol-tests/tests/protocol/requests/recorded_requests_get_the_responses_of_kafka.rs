@@ -39,12 +39,10 @@ const ON_PURPOSE: &[(&str, &str)] = &[
 
 /// The APIs that Barnabas does not serve, whose probes are skipped.
 const MISSING_APIS: &[&str] = &[
-    "AddRaftVoter",
     "AlterShareGroupOffsets",
     "DeleteShareGroupOffsets",
     "DescribeShareGroupOffsets",
     "ReadShareGroupState",
-    "RemoveRaftVoter",
     "ShareAcknowledge",
     "ShareFetch",
     "ShareGroupDescribe",
@@ -52,7 +50,7 @@ const MISSING_APIS: &[&str] = &[
 ];
 
 /// The number of probes that Barnabas matches. A skipped step also skips those that depend on it.
-const MATCHES: usize = 1028;
+const MATCHES: usize = 1030;
 
 /// The scenarios that race with short timeouts or pauses in the recording, which a stall can outlast.
 const TIMED: &[&str] = &[

@@ -1,0 +1,123 @@
+//! AddRaftVoter and RemoveRaftVoter: version 0 (KIP-853).
+
+use std::sync::Arc;
+
+use kafka_protocol::messages::{
+    AddRaftVoterRequest, AddRaftVoterResponse, RemoveRaftVoterRequest, RemoveRaftVoterResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::api::controller::{ControllerContext, RequestOrigin};
+use crate::api::serve::Reply;
+use crate::base::NodeId;
+use crate::controller::requests::WriteRecords;
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::records::control::VoterEndpoint;
+use crate::quorum::{ChangeOutcome, VoterChange, VoterKey};
+use crate::security::acl::Operation;
+use crate::security::audit::Change;
+
+/// The most listeners of a voter, and the longest name or host of one. Every record of the voters
+/// and every snapshot repeats them.
+const LISTENERS_MAX: usize = 32;
+const TEXT_BYTES_MAX: usize = 255;
+
+/// Kafka's message beside no error.
+fn success() -> Option<StrBytes> {
+    Some(StrBytes::from_static_str(ErrorCode::None.name()))
+}
+
+pub(in crate::api) async fn add_voter(
+    ctx: ControllerContext,
+    request: Arc<AddRaftVoterRequest>,
+) -> Result<Reply<AddRaftVoterResponse>, Refusal> {
+    check_request(&ctx, request.cluster_id.as_ref())?;
+    let listeners = &request.listeners;
+    let mut lengths = listeners.iter().map(|it| it.name.len().max(it.host.len()));
+    if listeners.len() > LISTENERS_MAX || lengths.any(|len| len > TEXT_BYTES_MAX) {
+        let message = format!(
+            "A voter has at most {LISTENERS_MAX} listeners, whose names and hosts have at most \
+             {TEXT_BYTES_MAX} bytes."
+        );
+        return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+    }
+    let endpoints = listeners.iter().map(|listener| VoterEndpoint {
+        name: listener.name.to_uppercase(),
+        host: listener.host.to_string(),
+        port: listener.port,
+    });
+    let voter = VoterKey {
+        id: NodeId(request.voter_id),
+        directory: request.voter_directory_id.into(),
+    };
+    change_voters(&ctx, &VoterChange::Add(voter, endpoints.collect())).await?;
+    let response = AddRaftVoterResponse::default().with_error_message(success());
+    Ok(response.into())
+}
+
+pub(in crate::api) async fn remove_voter(
+    ctx: ControllerContext,
+    request: Arc<RemoveRaftVoterRequest>,
+) -> Result<Reply<RemoveRaftVoterResponse>, Refusal> {
+    check_request(&ctx, request.cluster_id.as_ref())?;
+    let voter = VoterKey {
+        id: NodeId(request.voter_id),
+        directory: request.voter_directory_id.into(),
+    };
+    let response = match change_voters(&ctx, &VoterChange::Remove(voter)).await? {
+        ChangeOutcome::Committed => {
+            RemoveRaftVoterResponse::default().with_error_message(success())
+        }
+        // Java's client would never ask again after a description of the quorum during the election.
+        ChangeOutcome::HandedOver if matches!(ctx.origin, RequestOrigin::Connection) => {
+            let channel = ctx.controller.route.channel();
+            ctx.forward_on(&channel, &*request, ctx.version).await?
+        }
+        ChangeOutcome::HandedOver => return Err(ctx.not_controller()),
+    };
+    Ok(response.into())
+}
+
+fn check_request(ctx: &ControllerContext, cluster_id: Option<&StrBytes>) -> Result<(), Refusal> {
+    ctx.authorize_on_cluster(Operation::Alter)?;
+    let own = &ctx.node.cluster_id;
+    let Some(given) = cluster_id.filter(|id| id.as_str() != own) else {
+        return Ok(());
+    };
+    let given: String = given.chars().take(TEXT_BYTES_MAX).collect();
+    let message = format!("The given id \"{given}\" doesn't match the cluster id \"{own}\"");
+    Err(Refusal::new(ErrorCode::InconsistentClusterId, message))
+}
+
+async fn change_voters(
+    ctx: &ControllerContext,
+    change: &VoterChange,
+) -> Result<ChangeOutcome, Refusal> {
+    let commit = |record| async move {
+        let records = vec![record];
+        ctx.send_to_controller(WriteRecords { records }).await?;
+        ctx.requester().log([describe(change)]);
+        Ok(())
+    };
+    let changed = ctx.node.quorum.change_voters(change, commit).await;
+    changed.map_err(|refusal| match (refusal.code, &ctx.origin) {
+        // The broker then sends the request to the next leader.
+        (ErrorCode::NotLeaderOrFollower, RequestOrigin::Forwarded { .. }) => ctx.not_controller(),
+        (ErrorCode::NotLeaderOrFollower, _) => Refusal::new(refusal.code, ""),
+        _ => refusal,
+    })
+}
+
+fn describe(change: &VoterChange) -> Change {
+    let VoterKey { id, directory } = change.voter();
+    let directory = format!("directory {directory}");
+    match change {
+        VoterChange::Add(_, endpoints) => {
+            let listeners = endpoints.iter();
+            let listeners = listeners.map(|it| format!(", {}://{}:{}", it.name, it.host, it.port));
+            Change::new("added a voter", id)
+                .with_new(Some(directory + &String::from_iter(listeners)))
+        }
+        VoterChange::Remove(_) => Change::new("removed a voter", id).with_old(Some(directory)),
+    }
+}

@@ -1,0 +1,16 @@
+//! Changes of the voters at run time (KIP-853).
+//!
+//! A change adds, removes or moves one voter, so any majority before it meets any majority after it.
+//! It is one record, which takes effect when it is appended, and the next change waits for its
+//! commit. A crash therefore leaves nothing to finish. The record passes through the controller,
+//! which must know the offset of every record.
+//!
+//! - `rules`: which changes are allowed, with Kafka's messages
+//! - `requested`: adds and removes a voter
+//! - `moved`: records the new address of a voter
+//! - `probe`: asks a controller whether it can take part
+
+pub(super) mod moved;
+mod probe;
+pub(super) mod requested;
+pub(super) mod rules;
