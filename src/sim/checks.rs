@@ -254,10 +254,10 @@ fn last_committed_values(log: &StoredLog) -> BTreeMap<Vec<u8>, (i64, Option<Vec<
     values
 }
 
-/// Compares the committed batches that the voters have not yet replaced with snapshots.
+/// Compares the committed batches that the controllers have not yet replaced with snapshots.
 fn check_metadata_logs(cluster: &Cluster, high_watermark: i64) {
     let mut known = StoredLog::new();
-    for voter in cluster.voters() {
+    for voter in cluster.controllers() {
         let log = stored_log(cluster.node(voter), &format!("{METADATA_TOPIC}-0"));
         for (offset, batch) in log.range(..high_watermark) {
             let other = known.entry(*offset).or_insert_with(|| batch.clone());

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use tracing::info;
 
-use super::node::{BROKER, CONTROLLER_PORT, SimNode};
+use super::node::{BROKER, CONTROLLER_PORT, JOINING, SimNode};
 use crate::os::sim::host::Host;
 use crate::os::sim::{self, net};
 
@@ -100,7 +100,9 @@ impl Cluster {
             AllowedCrashes::OfOneNode(sim::pick(&hosts).0.id.into()),
             AllowedCrashes::All,
         ]);
-        let voters = hosts.iter().filter(|(_, roles)| *roles != BROKER);
+        let controllers = hosts.iter().filter(|(_, roles)| *roles != BROKER);
+        let servers = list_of_servers(controllers.clone().map(|(host, _)| &**host));
+        let voters = controllers.filter(|(_, roles)| !roles.starts_with(JOINING));
         let voters = voters.map(|(host, _)| format!("{}@{}:{CONTROLLER_PORT}", host.id, host.ip()));
         let mut options = format!(
             "controller.quorum.voters={} replica.fetch.max.bytes={}",
@@ -126,11 +128,16 @@ impl Cluster {
         info!(?layout, ?crashes, options, "chose a cluster");
         let timeouts = if is_short { SHORT_TIMEOUTS } else { "" };
         let options = format!("{OPTIONS} {timeouts} {options}");
-        let node = |(host, roles): (Rc<Host>, _)| {
-            let options = match has_racks {
-                true => format!("{options} broker.rack={}", rack_of(host.id.into())),
-                false => options.clone(),
-            };
+        let node = |(host, roles): (Rc<Host>, &str)| {
+            let mut options = options.clone();
+            if has_racks {
+                options += &format!(" broker.rack={}", rack_of(host.id.into()));
+            }
+            if roles.starts_with(JOINING) {
+                options += " controller.quorum.voters= controller.quorum.bootstrap.servers=";
+                options += &servers;
+            }
+            let roles = roles.trim_start_matches(JOINING);
             Rc::new(SimNode::new(host, roles, &options))
         };
         Self {
@@ -170,8 +177,29 @@ impl Cluster {
         brokers.map(|node| node.id()).collect()
     }
 
+    /// The voters and the controllers that observe.
+    pub(super) fn controllers(&self) -> Vec<i32> {
+        let nodes = self
+            .nodes
+            .iter()
+            .filter(|node| node.config.roles.controller);
+        nodes.map(|node| node.id()).collect()
+    }
+
+    /// The value of `controller.quorum.bootstrap.servers` with all controllers.
+    pub(super) fn servers(&self) -> String {
+        let ids = self.controllers().into_iter();
+        list_of_servers(ids.map(|id| &*self.node(id).host))
+    }
+
+    /// The first voters.
     pub(super) fn voters(&self) -> Vec<i32> {
         let voters = &self.nodes[0].config.voters;
         voters.iter().map(|voter| voter.id).collect()
     }
+}
+
+fn list_of_servers<'a>(hosts: impl Iterator<Item = &'a Host>) -> String {
+    let servers = hosts.map(|host| format!("{}:{CONTROLLER_PORT}", host.ip()));
+    servers.collect::<Vec<_>>().join(",")
 }

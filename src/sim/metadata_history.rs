@@ -14,7 +14,7 @@ use crate::metadata::image::MetadataImage;
 use crate::metadata::image::topics::LeaderRecovery;
 use crate::os::sim;
 use crate::protocol::records::batch::Batch;
-use crate::protocol::records::control::ControlRecord;
+use crate::protocol::records::control::{ControlRecord, Voter};
 use crate::protocol::records::record::Records;
 use crate::quorum::inspection::AppliedMetadata;
 
@@ -24,6 +24,8 @@ pub(super) struct MetadataHistory {
     batches: BTreeMap<i64, CommittedBatch>,
     /// The end of what each host has applied last.
     applied_offsets: BTreeMap<i32, i64>,
+    /// The voters in the newest record of them, from kraft.version 1 on.
+    recorded_voters: Option<Vec<Voter>>,
     /// The leader of the quorum that has committed last.
     pub(super) controller: i32,
     /// The partitions of the `writer` that have had a leader from outside their ISR and ELR.
@@ -57,6 +59,32 @@ impl MetadataHistory {
         self.applied_offsets.get(&node).copied().unwrap_or(0)
     }
 
+    pub(super) fn voter_ids(&self, cluster: &Cluster) -> Vec<i32> {
+        match &self.recorded_voters {
+            Some(voters) => voters.iter().map(|voter| voter.id).collect(),
+            None => cluster.voters(),
+        }
+    }
+
+    pub(super) fn recorded_voter(&self, id: i32) -> Option<&Voter> {
+        self.recorded_voters.as_ref()?.iter().find(|it| it.id == id)
+    }
+
+    /// Takes over the voters of a batch, which already count for its own commit.
+    fn saw_voters(&mut self, cluster: &Cluster, batch: &Batch<'_>) {
+        for record in control_records(batch) {
+            if let ControlRecord::Voters(voters) = record {
+                let before = BTreeSet::from_iter(self.voter_ids(cluster));
+                let after = voters.iter().map(|voter| voter.id).collect();
+                assert!(
+                    before.symmetric_difference(&after).count() <= 1,
+                    "unsafe change: the voters {before:?} become {after:?} in one step"
+                );
+                self.recorded_voters = Some(voters);
+            }
+        }
+    }
+
     /// Checks a batch or a snapshot that a node has just applied.
     pub(super) fn saw_applied(
         &mut self,
@@ -69,7 +97,8 @@ impl MetadataHistory {
         let known = self.batches.get(&end);
         let agrees = match applied.batch {
             Some(batch) if batch.header.base_offset == self.end_offset() => {
-                check_majority(cluster, node, batch);
+                self.saw_voters(cluster, batch);
+                check_majority(cluster, self.voter_ids(cluster), node, batch);
                 return self.commit(cluster, batch, applied.image);
             }
             Some(batch) => known.is_some_and(|known| known.bytes == batch.bytes()),
@@ -120,9 +149,8 @@ impl MetadataHistory {
 }
 
 /// A former disk counts, because a voter may lose its disk while its acknowledgement is on the way.
-fn check_majority(cluster: &Cluster, node: i32, batch: &Batch<'_>) {
+fn check_majority(cluster: &Cluster, voters: Vec<i32>, node: i32, batch: &Batch<'_>) {
     let has_batch = |dir: &PathBuf| has_metadata(dir, batch);
-    let voters = cluster.voters();
     let majority = voters.len() / 2 + 1;
     let holders = voters.into_iter().filter(|id| {
         let voter = cluster.node(*id);
@@ -137,15 +165,18 @@ fn check_majority(cluster: &Cluster, node: i32, batch: &Batch<'_>) {
     );
 }
 
-fn elected_leader(batch: &Batch<'_>) -> Option<i32> {
+fn control_records(batch: &Batch<'_>) -> Vec<ControlRecord> {
     if !batch.header.is_control() {
-        return None;
+        return Vec::new();
     }
     let records = Records::decompress(batch, u64::MAX).unwrap();
-    let record = records.iter().next()?.unwrap();
-    let ControlRecord::LeaderChange(change) =
-        ControlRecord::read(record.key?, record.value?).unwrap()
-    else {
+    let records = records.iter().map(Result::unwrap);
+    let read = records.map(|it| ControlRecord::read(it.key.unwrap(), it.value.unwrap()).unwrap());
+    read.collect()
+}
+
+fn elected_leader(batch: &Batch<'_>) -> Option<i32> {
+    let ControlRecord::LeaderChange(change) = control_records(batch).into_iter().next()? else {
         return None;
     };
     Some(change.leader_id)

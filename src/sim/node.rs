@@ -10,7 +10,9 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
+use crate::base::Uuid;
 use crate::config::{BrokerConfig, ConfigError};
+use crate::os::disk::Disk;
 use crate::os::sim::host::{Crash, Host};
 use crate::os::sim::process::Process;
 use crate::os::{clock, sim};
@@ -21,6 +23,10 @@ pub(super) const CONTROLLER_PORT: u16 = 9093;
 pub(super) const BOTH: &str = "broker,controller";
 pub(super) const BROKER: &str = "broker";
 pub(super) const CONTROLLER: &str = "controller";
+/// Controllers that begin as observers. Their roles follow [`JOINING`].
+pub(super) const JOINING_BOTH: &str = "joining broker,controller";
+pub(super) const JOINING_CONTROLLER: &str = "joining controller";
+pub(super) const JOINING: &str = "joining ";
 
 /// The options of a node by their names.
 pub(super) type Properties = BTreeMap<String, String>;
@@ -33,6 +39,8 @@ pub(super) struct SimNode {
     pub(super) may_fail: Cell<bool>,
     /// The data directories that have held the metadata log instead of the present one.
     pub(super) former_metadata_dirs: RefCell<Vec<PathBuf>>,
+    /// The options that differ from `properties` at the next start.
+    changed_options: RefCell<Properties>,
     process: RefCell<Option<Rc<Process>>>,
     started: Cell<Duration>,
     stop_signal: RefCell<CancellationToken>,
@@ -63,6 +71,7 @@ impl SimNode {
             properties,
             may_fail: Cell::new(false),
             former_metadata_dirs: RefCell::default(),
+            changed_options: RefCell::default(),
             process: RefCell::default(),
             started: Cell::default(),
             stop_signal: RefCell::default(),
@@ -102,6 +111,19 @@ impl SimNode {
         self.config.metadata_dir().unwrap().into()
     }
 
+    pub(super) fn metadata_directory_id(&self) -> Uuid {
+        let bytes = Disk.read(&self.metadata_dir().join("meta.properties"));
+        let text = String::from_utf8(bytes.unwrap()).unwrap();
+        let id = text.lines().find_map(|it| it.strip_prefix("directory.id="));
+        id.unwrap().parse().unwrap()
+    }
+
+    /// Sets an option from the next start on.
+    pub(super) fn set_option(&self, name: &str, value: &str) {
+        let mut options = self.changed_options.borrow_mut();
+        options.insert(name.to_owned(), value.to_owned());
+    }
+
     /// Puts in a copy, or else an empty disk. The process must have ended.
     pub(super) fn replace_disk(&self, copy: Option<&Path>) {
         info!(?copy, "node {} gets another disk", self.id());
@@ -127,7 +149,9 @@ impl SimNode {
 
     /// Starts the process, without waiting until it serves clients.
     pub(super) fn start(self: &Rc<Self>) {
-        self.start_with(self.config.clone());
+        let mut properties = self.properties.clone();
+        properties.extend(self.changed_options.borrow().clone());
+        self.start_with(parse(&properties).unwrap());
     }
 
     /// Starts the process with other options, because of which it may end.

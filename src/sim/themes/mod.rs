@@ -14,13 +14,14 @@ mod snapshots;
 mod steps;
 mod unclean;
 mod voter_disks;
+mod voters;
 
 use futures_util::future::LocalBoxFuture;
 
 use super::client::Client;
 use super::cluster::{Layout, Timeouts};
 use super::faults;
-use super::node::{BOTH, BROKER, CONTROLLER};
+use super::node::{BOTH, BROKER, CONTROLLER, JOINING_BOTH, JOINING_CONTROLLER};
 
 /// A family of faults, with the clusters and the clients that it needs.
 pub(super) struct Theme {
@@ -105,8 +106,22 @@ const DEPOSED_LEADER: Theme = light_theme!(
 );
 const LOST_MAJORITY: Theme = light_theme!("lost-majority", voter_disks::lose_majority, OF_VOTERS);
 
+const GROWING: [Layout; 4] = [
+    &[BOTH, JOINING_BOTH, JOINING_BOTH, JOINING_CONTROLLER, BROKER],
+    &[BOTH, BOTH, BOTH, JOINING_BOTH, JOINING_BOTH],
+    &[
+        CONTROLLER,
+        CONTROLLER,
+        CONTROLLER,
+        JOINING_CONTROLLER,
+        JOINING_CONTROLLER,
+    ],
+    &[CONTROLLER, JOINING_CONTROLLER, JOINING_CONTROLLER],
+];
+const VOTERS: Theme = light_theme!("voters", voters::run, GROWING);
+
 /// The theme of each seed modulo the length of this list.
-const THEMES: [&Theme; 20] = [
+const THEMES: [&Theme; 22] = [
     &MIXED,
     &LINKS,
     &ADDRESSES,
@@ -127,6 +142,8 @@ const THEMES: [&Theme; 20] = [
     &UNCLEAN,
     &LOST_MAJORITY,
     &OPTIONS,
+    &VOTERS,
+    &VOTERS,
 ];
 
 pub(super) fn of_seed(seed: u64) -> &'static Theme {
