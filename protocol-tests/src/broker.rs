@@ -78,7 +78,7 @@ pub struct Broker {
     /// The IP address of the listeners. Only nodes of a cluster have another than 127.0.0.1.
     pub(crate) host: String,
     port: u16,
-    controller_port: u16,
+    pub(crate) controller_port: u16,
     settings: Vec<(String, String)>,
     variables: Vec<(String, String)>,
     arguments: Vec<String>,

@@ -79,6 +79,8 @@ pub struct PartitionState {
 pub struct Cluster {
     nodes: Vec<Node>,
     discovery: Discovery,
+    /// The controllers that found the quorum, if not all do.
+    first_voters: Option<Vec<i32>>,
     has_tls_between_nodes: bool,
     frozen: BTreeSet<i32>,
     /// The proxies by the ids of a node and of the controller that it reaches through them.
@@ -122,6 +124,7 @@ impl Cluster {
         let mut cluster = Self {
             nodes: nodes.collect(),
             discovery: Discovery::StaticVoters,
+            first_voters: None,
             has_tls_between_nodes: false,
             frozen: BTreeSet::new(),
             links: BTreeMap::new(),
@@ -133,6 +136,30 @@ impl Cluster {
     /// Selects how nodes find the controllers from their next start on.
     pub fn set_discovery(&mut self, discovery: Discovery) {
         self.discovery = discovery;
+        self.configure();
+    }
+
+    /// Lets only these controllers found the quorum. The others begin as observers.
+    pub fn set_first_voters(&mut self, ids: &[i32]) {
+        self.first_voters = Some(ids.to_vec());
+        self.configure();
+    }
+
+    fn first_voters(&self) -> Vec<i32> {
+        self.first_voters
+            .clone()
+            .unwrap_or_else(|| self.controllers())
+    }
+
+    /// Gives a node other roles from its next start on.
+    pub fn set_roles(&mut self, id: i32, roles: Roles) {
+        self.nodes[index(id)].roles = roles;
+        self.configure();
+    }
+
+    /// Moves the controller listener of a stopped node.
+    pub fn set_controller_port(&mut self, id: i32, port: u16) {
+        self.node_mut(id).controller_port = port;
         self.configure();
     }
 
@@ -215,11 +242,11 @@ impl Cluster {
     fn quorum_property(&self, id: i32) -> String {
         let has_voters = match self.discovery {
             Discovery::StaticVoters => true,
-            Discovery::BootstrapServers => self.controllers().contains(&id),
+            Discovery::BootstrapServers => self.first_voters().contains(&id),
             Discovery::InitialControllers => false,
         };
         if has_voters {
-            let voters = self.list_controllers(|to, address| {
+            let voters = self.list_controllers(&self.first_voters(), |to, address| {
                 let link = self.links.get(&(id, to));
                 format!("{to}@{}", link.map_or(address, Link::address))
             });
@@ -232,9 +259,9 @@ impl Cluster {
         }
     }
 
-    fn list_controllers(&self, entry: impl Fn(i32, String) -> String) -> String {
+    fn list_controllers(&self, ids: &[i32], entry: impl Fn(i32, String) -> String) -> String {
         let entry = |id| entry(id, self.node(id).controller_address());
-        let entries: Vec<_> = self.controllers().into_iter().map(entry).collect();
+        let entries: Vec<_> = ids.iter().copied().map(entry).collect();
         entries.join(",")
     }
 
@@ -281,11 +308,15 @@ impl Cluster {
         if node.log_dir().exists() {
             return;
         }
-        let voters =
-            self.list_controllers(|id, address| format!("{id}@{address}:directory{id:012}A"));
+        let voters = self.list_controllers(&self.first_voters(), |id, address| {
+            format!("{id}@{address}:directory{id:012}A")
+        });
         let mut options = Vec::new();
         if self.discovery == Discovery::InitialControllers && self.controllers().contains(&id) {
-            options = vec!["--initial-controllers", &voters];
+            options = match self.first_voters().contains(&id) {
+                true => vec!["--initial-controllers", &voters],
+                false => vec!["--no-initial-controllers"],
+            };
         }
         match node.kind() {
             BrokerKind::ApacheKafka => node.format_with_kafka_storage(&options),
@@ -390,7 +421,7 @@ impl Cluster {
 
     /// The addresses of all controllers, as `--bootstrap-controller` takes them.
     pub fn controller_bootstrap(&self) -> String {
-        self.list_controllers(|_, address| address)
+        self.list_controllers(&self.controllers(), |_, address| address)
     }
 
     /// Sends a request to a broker on a new connection; returns nothing if it does not respond soon.
@@ -530,7 +561,7 @@ impl Cluster {
     /// Makes all nodes log their requests from their next start on.
     pub fn log_requests(&mut self) {
         for node in &mut self.nodes {
-            let filter = "info,barnabas::api::requests=debug";
+            let filter = "info,barnabas::api::requests=debug,barnabas::server::exit_watch=debug";
             node.broker.set_env("BARNABAS_LOG", filter);
         }
     }
@@ -547,10 +578,14 @@ impl Cluster {
                 requests += usize::from(is_watch && line.contains("ApiVersions"));
                 requests == 2
             };
-            self.node(id).process().wait_for_line(0, is_second, LIMIT);
+            let request = self.node(id).process().wait_for_line(0, is_second, LIMIT);
+            // A request is logged before its response is sent.
+            let mut words = request.split(' ');
+            let peer = words.find_map(|word| word.strip_prefix("peer="));
+            let watch = format!("broker={id} local={} ", peer.expect("a request has a peer"));
+            let process = self.node(controller).process();
+            process.wait_for_line(0, |line| line.contains(&watch), LIMIT);
         }
-        // A request is logged just before its response is sent.
-        Connection::open(self.node(id)).check_api_versions();
     }
 
     /// Waits until a condition is true.

@@ -49,6 +49,7 @@ pub mod tools;
 pub mod topics;
 pub mod transactions;
 pub mod transcript;
+pub mod voters;
 pub mod wait;
 pub mod wire;
 

@@ -50,6 +50,7 @@ const SHARES: &[(&str, Share)] = &[
     ("quorum_survives_lost_controllers", Share::None),
     ("acls_are_enforced", Share::None),
     ("quorum_is_never_split", Share::None),
+    ("voters_change_at_run_time", Share::None),
     ("brokers_are_fenced_only_on_proof", Share::None),
     ("partitions_outlast_failing_replicas", Share::None),
     ("replicas_return_after_losses", Share::None),

@@ -15,3 +15,4 @@ mod replicas_and_coordinators_move_between_brokers;
 mod replicas_return_after_losses;
 mod reported_replication_bugs_are_absent;
 mod topics_outlast_a_lost_rack;
+mod voters_change_at_run_time;

@@ -26,7 +26,7 @@ use kafka_protocol::messages::{
 };
 use protocol_tests::acls::{self, ALLOW_EVERYONE, AUTHORIZER, acl};
 use protocol_tests::broker::free_port;
-use protocol_tests::cluster::{Cluster, Roles, create_request_on};
+use protocol_tests::cluster::{Cluster, Discovery, Roles, create_request_on};
 use protocol_tests::log_dirs::{move_replica, utf8};
 use protocol_tests::quotas::alteration;
 use protocol_tests::topics::{
@@ -34,6 +34,8 @@ use protocol_tests::topics::{
     set_option,
 };
 use protocol_tests::transactions::{GROUP, find_coordinator};
+use protocol_tests::voters;
+use protocol_tests::wait::wait_until;
 use protocol_tests::wire::{
     Connection, api_versions, create_topics, group_id, metadata, str_bytes, topic_name,
 };
@@ -77,7 +79,7 @@ const ORDINARY: &[&str] = &[
     "PushTelemetry",
 ];
 
-/// A controller and two brokers, and the user `ann` at the first of these.
+/// A voter, an observer and two brokers, and the user `ann` at the first of these.
 struct Administration {
     cluster: Cluster,
     client: Connection,
@@ -87,7 +89,12 @@ struct Administration {
 
 impl Administration {
     fn start() -> Self {
-        let nodes = [Roles::Broker, Roles::Broker, Roles::Controller];
+        let nodes = [
+            Roles::Broker,
+            Roles::Broker,
+            Roles::Controller,
+            Roles::Controller,
+        ];
         let options = [
             AUTHORIZER,
             ALLOW_EVERYONE,
@@ -97,6 +104,8 @@ impl Administration {
             ("auto.leader.rebalance.enable", "false"),
         ];
         let mut cluster = Cluster::prepare(&nodes.map(|it| (BrokerKind::Barnabas, it)), &options);
+        cluster.set_discovery(Discovery::InitialControllers);
+        cluster.set_first_voters(&[3]);
         let (node, port) = (cluster.node_mut(1), free_port());
         let listeners = format!(
             "PLAINTEXT://{},SASL_PLAINTEXT://127.0.0.1:{port}",
@@ -414,6 +423,22 @@ impl Administration {
         );
     }
 
+    fn change_voters(&mut self) {
+        let request = voters::addition(&self.cluster, 4);
+        let client = &mut self.client;
+        wait_until("the observer is added", || {
+            client.call(0, &request).error_code == 0
+        });
+        self.expect(3, "AddRaftVoter", "added a voter", json!({"resource": "4"}));
+        self.client.call(0, &voters::removal(&self.cluster, 4));
+        self.expect(
+            3,
+            "RemoveRaftVoter",
+            "removed a voter",
+            json!({"resource": "4"}),
+        );
+    }
+
     fn change_cluster(&mut self) {
         const API: &str = "AlterPartitionReassignments";
         reassign(&mut self.client, "t", Some(&[2, 1]));
@@ -487,6 +512,7 @@ fn every_api_that_changes_something_logs_its_principal() {
     administration.change_access();
     administration.change_groups();
     administration.change_cluster();
+    administration.change_voters();
 
     let served = administration.client.call(3, &api_versions()).api_keys;
     let names = served
