@@ -1,11 +1,15 @@
 //! Finds the broker of a cluster for each request, and repeats requests whose connection failed.
+//!
+//! A tool may connect to the controllers instead (KIP-919). These then take the place of the brokers,
+//! and a request without a certain target goes to the active one.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
-    FindCoordinatorRequest, MetadataRequest, MetadataResponse, TopicName,
+    DescribeClusterRequest, DescribeClusterResponse, FindCoordinatorRequest, MetadataRequest,
+    MetadataResponse, TopicName,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use tracing::warn;
@@ -57,6 +61,13 @@ pub(crate) enum Target {
     Broker(i32),
 }
 
+/// The nodes that a client connects to, with their codes in DescribeCluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum EndpointType {
+    Broker = 1,
+    Controller = 2,
+}
+
 /// A broker as listed in a Metadata response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BrokerAddress {
@@ -65,10 +76,21 @@ pub(crate) struct BrokerAddress {
     pub(crate) rack: Option<String>,
 }
 
+impl BrokerAddress {
+    fn new(host: &str, port: i32, rack: Option<&str>) -> Self {
+        Self {
+            host: host.to_owned(),
+            port: u16::try_from(port).unwrap_or_default(),
+            rack: rack.map(str::to_owned),
+        }
+    }
+}
+
 /// A cluster and the open connections to its brokers.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     options: ClusterOptions,
+    endpoint_type: EndpointType,
     bootstrap: Vec<(String, u16)>,
     brokers: BTreeMap<i32, BrokerAddress>,
     controller_id: i32,
@@ -100,20 +122,89 @@ impl Retries {
 impl Cluster {
     /// Connects to the first broker that can be reached, and learns of the others from it.
     pub(crate) async fn connect(options: ClusterOptions) -> Result<Self, ClientError> {
+        Self::connect_to(EndpointType::Broker, options).await
+    }
+
+    /// The same where the bootstrap servers may be controllers.
+    pub(crate) async fn connect_to(
+        endpoint_type: EndpointType,
+        options: ClusterOptions,
+    ) -> Result<Self, ClientError> {
         let bootstrap = options
             .bootstrap_addresses()
             .inspect_err(|error| warn!("Invalid url in bootstrap.servers: {error}"))?;
         let bootstrap = resolvable_addresses(bootstrap).await?;
         let mut cluster = Self {
             options,
+            endpoint_type,
             bootstrap,
             brokers: BTreeMap::new(),
             controller_id: BOOTSTRAP_ID,
             connections: BTreeMap::new(),
             failed: Vec::new(),
         };
-        cluster.metadata(Some(&[])).await?;
+        cluster.refresh().await?;
         Ok(cluster)
+    }
+
+    pub(crate) fn endpoint_type(&self) -> EndpointType {
+        self.endpoint_type
+    }
+
+    /// Requests the current nodes and the active controller.
+    pub(crate) async fn refresh(&mut self) -> Result<(), ClientError> {
+        match self.endpoint_type {
+            EndpointType::Broker => self.metadata(Some(&[])).await.map(drop),
+            EndpointType::Controller => self.find_active_controller(&mut self.retries()).await,
+        }
+    }
+
+    /// Asks the controllers in turn until one names the active one.
+    async fn find_active_controller(&mut self, retries: &mut Retries) -> Result<(), ClientError> {
+        let request =
+            DescribeClusterRequest::default().with_endpoint_type(EndpointType::Controller as i8);
+        loop {
+            let asked = self.any_node();
+            let error = match self
+                .call_once(Target::Broker(asked), &request, i16::MAX)
+                .await
+            {
+                Ok(response) => match self.learn_controllers(&response)? {
+                    true => return Ok(()),
+                    false => {
+                        // This controller may be cut off from the others.
+                        self.avoid(asked);
+                        ClientError::NoController
+                    }
+                },
+                Err(error) if error.is_retriable() => error,
+                Err(error) => return Err(error),
+            };
+            if !retries.wait().await {
+                return Err(error);
+            }
+        }
+    }
+
+    /// Returns whether the response has the address of the active controller.
+    fn learn_controllers(
+        &mut self,
+        response: &DescribeClusterResponse,
+    ) -> Result<bool, ClientError> {
+        let code = ErrorCode::from_code(response.error_code);
+        let code = code.unwrap_or(ErrorCode::UnknownServerError);
+        if code != ErrorCode::None {
+            let message = response.error_message.as_deref();
+            let message = message.unwrap_or_else(|| code.message()).to_owned();
+            return Err(ClientError::Refused { code, message });
+        }
+        let listed = response.brokers.iter().map(|node| {
+            let address = BrokerAddress::new(&node.host, node.port, node.rack.as_deref());
+            (node.broker_id.0, address)
+        });
+        self.brokers = listed.collect();
+        self.controller_id = response.controller_id.0;
+        Ok(self.brokers.contains_key(&self.controller_id))
     }
 
     /// The brokers by id, as of the last Metadata response.
@@ -131,7 +222,11 @@ impl Cluster {
         let mut retries = self.retries();
         loop {
             match self.call_once(target, request, i16::MAX).await {
-                Err(error) if error.is_retriable() && retries.wait().await => {}
+                Err(error) if error.is_retriable() && retries.wait().await => {
+                    if self.endpoint_type == EndpointType::Controller {
+                        Box::pin(self.find_active_controller(&mut retries)).await?;
+                    }
+                }
                 ended => return ended,
             }
         }
@@ -175,10 +270,15 @@ impl Cluster {
         };
         self.failed.retain(|id| *id != node_id);
         if called.as_ref().is_err_and(ClientError::is_retriable) {
-            self.connections.remove(&node_id);
-            self.failed.push(node_id);
+            self.avoid(node_id);
         }
         called
+    }
+
+    /// Makes a node the last choice for requests that any node can handle.
+    fn avoid(&mut self, node_id: i32) {
+        self.connections.remove(&node_id);
+        self.failed.push(node_id);
     }
 
     /// Starts the time limit of an operation with its repetitions.
@@ -247,21 +347,28 @@ impl Cluster {
         let controller = self.controller_id;
         match target {
             Target::Broker(node_id) => node_id,
+            // Controllers forward nothing.
+            Target::Any | Target::Controller if self.endpoint_type == EndpointType::Controller => {
+                controller
+            }
             // Every other broker forwards the request to the active controller.
             Target::Controller
                 if self.brokers.contains_key(&controller) && !self.failed.contains(&controller) =>
             {
                 controller
             }
-            Target::Any | Target::Controller => {
-                let connected = self.connections.keys().next().copied();
-                let known = self.brokers.keys().copied().chain([BOOTSTRAP_ID]);
-                let last_failure = |id: &i32| self.failed.iter().position(|it| it == id);
-                connected
-                    .or_else(|| known.min_by_key(last_failure))
-                    .unwrap_or(BOOTSTRAP_ID)
-            }
+            Target::Any | Target::Controller => self.any_node(),
         }
+    }
+
+    /// A connected node, or else the one whose last failure is the oldest.
+    fn any_node(&self) -> i32 {
+        let connected = self.connections.keys().next().copied();
+        let known = self.brokers.keys().copied().chain([BOOTSTRAP_ID]);
+        let last_failure = |id: &i32| self.failed.iter().position(|it| it == id);
+        connected
+            .or_else(|| known.min_by_key(last_failure))
+            .unwrap_or(BOOTSTRAP_ID)
     }
 
     /// Requests the metadata of some topics, or of all for `None`, without creating them.
@@ -279,6 +386,15 @@ impl Cluster {
         topics: Option<&[&str]>,
         create_topics: bool,
     ) -> Result<MetadataResponse, ClientError> {
+        if self.endpoint_type == EndpointType::Controller {
+            return Err(ClientError::Refused {
+                code: ErrorCode::UnsupportedEndpointType,
+                message:
+                    "This Admin API is not yet supported when communicating directly with the \
+                          controller quorum."
+                        .to_owned(),
+            });
+        }
         let topic = |name: &&str| {
             let name = TopicName(StrBytes::from_string((*name).to_owned()));
             MetadataRequestTopic::default().with_name(Some(name))
@@ -288,11 +404,7 @@ impl Cluster {
             .with_allow_auto_topic_creation(create_topics);
         let response = self.call(Target::Any, &request).await?;
         let listed = response.brokers.iter().map(|broker| {
-            let address = BrokerAddress {
-                host: broker.host.to_string(),
-                port: u16::try_from(broker.port).unwrap_or_default(),
-                rack: broker.rack.as_ref().map(ToString::to_string),
-            };
+            let address = BrokerAddress::new(&broker.host, broker.port, broker.rack.as_deref());
             (broker.node_id.0, address)
         });
         self.brokers = listed.collect();

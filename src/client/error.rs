@@ -30,6 +30,8 @@ pub(crate) enum ClientError {
     UnsupportedApi { address: String, api_key: i16 },
     #[error("{address} sent a response that cannot be decoded: {reason}")]
     Malformed { address: String, reason: String },
+    #[error("{message}")]
+    Refused { code: ErrorCode, message: String },
     #[error("the cluster has no broker {node_id}")]
     UnknownBroker { node_id: i32 },
     #[error("the cluster has no active controller")]

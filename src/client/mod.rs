@@ -25,7 +25,7 @@ mod pool;
 mod producer;
 mod security;
 
-pub(crate) use cluster::{Cluster, ClusterOptions, Target};
+pub(crate) use cluster::{Cluster, ClusterOptions, EndpointType, Target};
 pub(crate) use connection::{Connection, api_versions_request};
 pub(crate) use consumer::{
     Consumer, ConsumerError, ConsumerOptions, EARLIEST, IsolationLevel, LATEST, NextOffset,

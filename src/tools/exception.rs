@@ -18,6 +18,12 @@ pub(super) struct Exception {
 /// The class with which Java reports an error of a concurrent task, such as a request.
 pub(super) const EXECUTION_EXCEPTION: &str = "java.util.concurrent.ExecutionException";
 
+/// The class of a message that Kafka's tools print without a stack trace.
+const TERSE_EXCEPTION: &str = "org.apache.kafka.tools.TerseException";
+
+/// The class whose message is only the name of the file.
+pub(super) const NO_SUCH_FILE: &str = "java.nio.file.NoSuchFileException";
+
 /// The classes in `org.apache.kafka.common.errors` whose names do not follow from the error code.
 const IRREGULAR_CLASSES: &[(ErrorCode, &str)] = &[
     (ErrorCode::UnknownServerError, "UnknownServerException"),
@@ -95,6 +101,29 @@ impl Exception {
         Self::new("java.lang.IllegalArgumentException", message)
     }
 
+    /// Creates the exception whose message is all that a tool prints.
+    pub(super) fn terse(message: impl Into<String>) -> Self {
+        Self::new(TERSE_EXCEPTION, message)
+    }
+
+    /// Creates the exception for an operation that the tool itself refuses.
+    pub(super) fn operation_failed(message: impl Into<String>) -> Self {
+        let class = "org.apache.kafka.server.common.AdminOperationException";
+        Self::new(class, message)
+    }
+
+    /// Creates the exception for a text that is no number.
+    pub(super) fn number_format(text: &str) -> Self {
+        let message = format!("For input string: \"{text}\"");
+        Self::new("java.lang.NumberFormatException", message)
+    }
+
+    /// Creates the exception for the value of an option that has the wrong type.
+    pub(super) fn unparsable(option: &str, value: &str) -> Self {
+        let message = format!("Cannot parse argument '{value}' of option {option}");
+        Self::new("joptsimple.OptionArgumentConversionException", message)
+    }
+
     /// Creates the exception for an error code. `None` or an empty message stands for Kafka's
     /// default message.
     pub(super) fn from_code(code: i16, message: Option<&str>) -> Self {
@@ -162,6 +191,18 @@ impl Exception {
         }
     }
 
+    /// The message, with the class if only Java's stack trace would show what is wrong.
+    pub(super) fn summary(&self) -> String {
+        match self.class == NO_SUCH_FILE {
+            true => self.to_string(),
+            false => self.message.clone(),
+        }
+    }
+
+    pub(super) fn is_terse(&self) -> bool {
+        self.class == TERSE_EXCEPTION
+    }
+
     /// Whether the exception stands for this error code.
     pub(super) fn is(&self, code: ErrorCode) -> bool {
         self.class == Self::from_code(code.code(), None).class
@@ -190,7 +231,8 @@ impl From<ClientError> for Exception {
                 "org.apache.kafka.common.errors.SslAuthenticationException",
                 "SSL handshake failed",
             ),
-            ClientError::LoginFailed { code, message, .. } => {
+            ClientError::LoginFailed { code, message, .. }
+            | ClientError::Refused { code, message } => {
                 Self::from_code(code.code(), Some(&message))
             }
             ClientError::NotConnected { .. }

@@ -5,6 +5,9 @@
 //! - `options`: parses and describes options.
 //! - `subcommands`: the same for tools with sub-commands, whose parser in Kafka has other rules.
 //! - `session`: connects to the cluster.
+//! - `admin`: requests to the active controller, with the errors of Java's admin client.
+//! - `json_file`: reads files in JSON.
+//! - `lists`: lists in messages and requests.
 //! - `exception`: errors with the names and messages that Kafka's tools print.
 //! - `output`: lines and tables on standard output.
 //! - `record_format`: how a record is printed.
@@ -19,9 +22,11 @@
 //! - The other modules have one tool each.
 
 mod acls;
+mod admin;
 pub(crate) mod balance;
 mod broker_api_versions;
 pub(crate) mod capacity;
+mod cluster;
 mod columns;
 mod configs;
 mod console_consumer;
@@ -30,15 +35,21 @@ mod consumer_groups;
 mod delete_records;
 mod dump_log;
 mod exception;
+pub(crate) mod features;
 mod figure;
 mod get_offsets;
 mod groups;
+mod json_file;
+mod leader_election;
 mod leaders;
+mod lists;
 mod log_dirs;
+mod metadata_quorum;
 mod names;
 mod offsets;
 mod options;
 mod output;
+mod reassign_partitions;
 mod record_format;
 mod sampling;
 mod session;
@@ -51,13 +62,18 @@ mod transactions;
 mod units;
 mod values;
 
-use self::tool::Tool;
+pub(crate) use self::tool::Tool;
 
 /// All tools, in the order of the help text.
 pub(crate) const TOOLS: &[Tool] = &[
     topics::TOOL,
     configs::TOOL,
     acls::TOOL,
+    cluster::TOOL,
+    metadata_quorum::TOOL,
+    features::TOOL,
+    reassign_partitions::TOOL,
+    leader_election::TOOL,
     console_producer::TOOL,
     console_consumer::TOOL,
     consumer_groups::TOOL,

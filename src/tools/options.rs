@@ -4,6 +4,7 @@
 use std::fmt::Write as _;
 use std::process::ExitCode;
 
+use super::exception::Exception;
 use super::output::{print_error, print_line};
 
 /// The width of the help text in characters.
@@ -150,7 +151,8 @@ impl Syntax {
         Ok(options)
     }
 
-    fn help(&self) -> String {
+    /// The table of options.
+    pub(super) fn help(&self) -> String {
         let mut rows: Vec<(String, &str)> = self
             .options
             .iter()
@@ -241,15 +243,16 @@ impl Options {
 
     /// The value of an option as a number. Prints an error and returns the exit code if it is none.
     pub(super) fn number<N: std::str::FromStr>(&self, name: &str) -> Result<Option<N>, ExitCode> {
-        let Some(text) = self.value(name) else {
-            return Ok(None);
-        };
-        text.parse().map(Some).map_err(|_| {
-            print_error(format_args!(
-                "Cannot parse argument '{text}' of option {name}"
-            ));
+        self.parsed(name).map_err(|error| {
+            print_error(error.message());
             ExitCode::FAILURE
         })
+    }
+
+    /// The same for a tool that prints its errors in its own way.
+    pub(super) fn parsed<N: std::str::FromStr>(&self, name: &str) -> Result<Option<N>, Exception> {
+        let parse = |text: &str| text.parse().map_err(|_| Exception::unparsable(name, text));
+        self.value(name).map(parse).transpose()
     }
 
     /// Prints a message and the help text on standard error, and returns the exit code.

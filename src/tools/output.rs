@@ -10,6 +10,12 @@ pub(super) fn print_line(line: impl fmt::Display) -> bool {
     writeln!(std::io::stdout().lock(), "{line}").is_ok()
 }
 
+/// Prints a text on standard output without ending the line.
+pub(super) fn print_text(text: &str) {
+    let mut out = std::io::stdout().lock();
+    let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+}
+
 /// Prints the result of a command or the reason for its failure, and returns its exit code. A
 /// reader that closes the pipe early, such as `head`, is no failure.
 pub(super) fn print_result(result: Result<String, String>) -> ExitCode {
@@ -61,6 +67,21 @@ pub(super) fn print_table(columns: &[Width], rows: Vec<Vec<String>>) {
         let cells = row.iter().zip(&widths);
         let cells = cells.map(|(cell, width)| format!("{cell:width$}"));
         print_line(cells.collect::<Vec<_>>().join(" "));
+    }
+}
+
+/// Prints a header and rows whose cells are padded to the longest of their column and end with a tab.
+pub(super) fn print_tab_table(header: &[&str], mut rows: Vec<Vec<String>>) {
+    rows.insert(0, header.iter().map(|name| (*name).to_owned()).collect());
+    let longest = |column: usize| {
+        let cells = rows.iter().filter_map(|row| row.get(column));
+        cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
+    };
+    let widths: Vec<usize> = (0..header.len()).map(longest).collect();
+    for row in &rows {
+        let cells = row.iter().zip(&widths);
+        let cells = cells.map(|(cell, width)| format!("{cell:width$}\t"));
+        print_line(cells.collect::<String>());
     }
 }
 

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::exception::Exception;
+use super::exception::{Exception, NO_SUCH_FILE};
 use super::options::{OptionSpec, Options};
-use crate::client::{Cluster, ClusterOptions, Security};
+use crate::client::{ClientError, Cluster, ClusterOptions, EndpointType, Security};
 use crate::config::listeners::SecurityProtocol;
 use crate::config::sasl::SaslOptions;
 use crate::config::tls::TlsOptions;
@@ -21,6 +21,12 @@ pub(super) const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::with_value(
     "bootstrap-server",
     "String: server to connect to",
     "REQUIRED: host:port of one or more brokers, separated by commas.",
+);
+
+pub(super) const BOOTSTRAP_CONTROLLER: OptionSpec = OptionSpec::with_value(
+    "bootstrap-controller",
+    "String: controller",
+    "Instead of --bootstrap-server: host:port of one or more controllers, separated by commas.",
 );
 
 pub(super) const COMMAND_CONFIG: OptionSpec = OptionSpec::with_value(
@@ -62,6 +68,49 @@ const INTEGERS: [&str; 15] = [
 /// The time limit in requests to the controller.
 pub(super) const TIMEOUT_MS: i32 = 30_000;
 
+/// The nodes to which a tool connects first.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Bootstrap<'a> {
+    endpoint_type: EndpointType,
+    addresses: &'a str,
+}
+
+impl<'a> Bootstrap<'a> {
+    /// Takes the values of `--bootstrap-server` and `--bootstrap-controller`.
+    pub(super) fn new(brokers: Option<&'a str>, controllers: Option<&'a str>) -> Self {
+        Self {
+            endpoint_type: controllers.map_or(EndpointType::Broker, |_| EndpointType::Controller),
+            addresses: controllers.or(brokers).unwrap_or_default(),
+        }
+    }
+
+    pub(super) fn of(options: &'a Options) -> Self {
+        let controllers = options.value(BOOTSTRAP_CONTROLLER.name);
+        Self::new(options.value(BOOTSTRAP_SERVER.name), controllers)
+    }
+
+    pub(super) fn addresses(self) -> &'a str {
+        self.addresses
+    }
+
+    pub(super) async fn connect(self, options: ClusterOptions) -> Result<Cluster, ClientError> {
+        Cluster::connect_to(self.endpoint_type, options).await
+    }
+}
+
+/// Reads a file in any of the encodings in which editors save it.
+pub(super) fn read_text(file: &str) -> Result<String, Exception> {
+    if !Disk.exists(Path::new(file)) {
+        return Err(Exception::new(NO_SUCH_FILE, file));
+    }
+    let bytes = Disk.read(Path::new(file));
+    Ok(encoding::decode(&bytes.map_err(|why| unreadable(file, &why))?).text)
+}
+
+fn unreadable(file: &str, why: &dyn std::fmt::Display) -> Exception {
+    Exception::new("java.io.IOException", format!("{file}: {why}"))
+}
+
 /// The options of Kafka's clients that a tool was given.
 #[derive(Debug, Default)]
 pub(super) struct ClientProperties(HashMap<String, String>);
@@ -72,15 +121,7 @@ impl ClientProperties {
         let Some(file) = file else {
             return Ok(Self::default());
         };
-        let failed = |why: &dyn std::fmt::Display| {
-            Exception::new("java.io.IOException", format!("{file}: {why}"))
-        };
-        if !Disk.exists(Path::new(file)) {
-            return Err(Exception::new("java.nio.file.NoSuchFileException", file));
-        }
-        let bytes = Disk.read(Path::new(file)).map_err(|why| failed(&why))?;
-        let text = encoding::decode(&bytes).text;
-        let lines = properties::parse(&text).map_err(|why| failed(&why))?;
+        let lines = properties::parse(&read_text(file)?).map_err(|why| unreadable(file, &why))?;
         Ok(Self(
             lines.into_iter().map(|one| (one.name, one.value)).collect(),
         ))
@@ -209,9 +250,11 @@ pub(super) fn invalid_value(name: &str, value: &str, reason: &str) -> Exception 
     )
 }
 
-/// Connects an administration tool with the options `--bootstrap-server` and `--command-config`.
+/// Connects an administration tool with the options `--bootstrap-server` or
+/// `--bootstrap-controller`, and `--command-config`.
 pub(super) async fn connect(options: &Options) -> Result<Cluster, Exception> {
     let properties = ClientProperties::read(options.value(COMMAND_CONFIG.name))?;
-    let servers = options.value(BOOTSTRAP_SERVER.name).unwrap_or_default();
-    properties.connect(servers, "adminclient-1").await
+    let bootstrap = Bootstrap::of(options);
+    let options = properties.cluster_options(bootstrap.addresses, "adminclient-1")?;
+    Ok(bootstrap.connect(options).await?)
 }

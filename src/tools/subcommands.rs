@@ -121,10 +121,6 @@ impl Argument {
     }
 
     /// Requires exactly one of the arguments of a list that have this mark.
-    #[cfg_attr(
-        not(test),
-        expect(dead_code, reason = "no tool has such arguments yet")
-    )]
     pub(crate) const fn one_of(mut self) -> Self {
         self.presence = Presence::OneOf;
         self
@@ -262,7 +258,8 @@ impl Parser {
         }
     }
 
-    fn help(&self, command: Option<&Command>) -> String {
+    /// The help text of a sub-command, or of the tool.
+    pub(crate) fn help(&self, command: Option<&Command>) -> String {
         let text = command.map_or(self.text, |command| command.text);
         let mut out = format!("{}\n\n{text}\n\n", self.usage(command));
         for argument in command.map_or(self.arguments, |command| command.arguments) {

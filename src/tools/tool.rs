@@ -44,6 +44,15 @@ impl Tool {
         Self { name, entry }
     }
 
+    pub(crate) fn help(&self) -> String {
+        match &self.entry {
+            Entry::Options(syntax, _) => {
+                format!("{}\n{}", syntax.purpose, syntax.help().trim_end())
+            }
+            Entry::Subcommands(parser, _) => parser.help(None),
+        }
+    }
+
     /// Parses the arguments of the tool, runs it and returns its exit code.
     pub(crate) fn run(&'static self, arguments: &[String]) -> ExitCode {
         let command = match &self.entry {

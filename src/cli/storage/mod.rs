@@ -20,10 +20,9 @@ use self::output::{fail, print_line, print_list};
 use super::settings;
 use crate::config::BrokerConfig;
 use crate::log::layout::MetaProperties;
-use crate::metadata::releases::FEATURES;
-use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
 use crate::os::disk::Disk;
 use crate::os::random;
+use crate::tools::features::releases;
 use crate::tools::subcommands::Call;
 
 /// Runs a command and returns its exit code.
@@ -35,7 +34,7 @@ pub(super) fn run(words: &[String]) -> ExitCode {
     let done = match call.command.name {
         "info" => return info(&call),
         "format" => load_config(&call).and_then(|config| format::run(&config, &call)),
-        "version-mapping" => print_version_mapping(&call),
+        "version-mapping" => releases::print_levels(call.value(RELEASE_VERSION.long)),
         "feature-dependencies" => print_dependencies(&call),
         _ => {
             print_line(&random::random_uuid().to_string());
@@ -46,6 +45,10 @@ pub(super) fn run(words: &[String]) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(message) => fail(&message),
     }
+}
+
+pub(super) fn help() -> String {
+    PARSER.help(None)
 }
 
 fn load_config(call: &Call) -> Result<BrokerConfig, String> {
@@ -116,55 +119,14 @@ fn describe(properties: &MetaProperties) -> String {
     pairs.collect::<Vec<_>>().join(", ")
 }
 
-fn print_version_mapping(call: &Call) -> Result<(), String> {
-    let (oldest, newest) = (
-        MetadataVersion::OLDEST.name(),
-        MetadataVersion::NEWEST.name(),
-    );
-    let (oldest, newest) = (oldest.unwrap_or_default(), newest.unwrap_or_default());
-    let name = call.value(RELEASE_VERSION.long).unwrap_or(newest);
-    let Some(version) = MetadataVersion::from_name(name) else {
-        return Err(format!(
-            "Unknown release version '{name}'. Supported versions are: {oldest} to {newest}"
-        ));
-    };
-    print_line(&format!("{METADATA_VERSION}={} ({name})", version.0));
-    for feature in &FEATURES {
-        let level = feature.default_level(version);
-        print_line(&format!("{}={level}", feature.name));
-    }
-    Ok(())
-}
-
 fn print_dependencies(call: &Call) -> Result<(), String> {
     for argument in call.values("--feature") {
         let (name, text) = argument.split_once('=').unwrap_or((argument, ""));
         let level: i16 = text
             .parse()
             .map_err(|_| format!("Invalid version format: {text} for feature {name}"))?;
-        if name == METADATA_VERSION {
-            let Some(release) = MetadataVersion(level).name() else {
-                return Err(format!("Unknown {METADATA_VERSION} {level}"));
-            };
-            print_line(&format!("{name}={level} ({release}) has no dependencies."));
-            continue;
-        }
-        let Some(feature) = FEATURES.iter().find(|feature| feature.name == name) else {
-            return Err(format!("Unknown feature: {name}"));
-        };
-        if !(0..=feature.newest).contains(&level) {
-            return Err(format!(
-                "Feature level {level} is not supported for feature {name}"
-            ));
-        }
-        match feature.dependency(level) {
-            None => print_line(&format!("{name}={level} has no dependencies.")),
-            Some((needed, version)) => {
-                let release = version.name().unwrap_or_default();
-                print_line(&format!("{name}={level} requires:"));
-                print_line(&format!("    {needed}={} ({release})", version.0));
-            }
-        }
+        let unknown_level = || format!("Feature level {level} is not supported for feature {name}");
+        releases::print_dependencies(name, level, unknown_level)?;
     }
     Ok(())
 }

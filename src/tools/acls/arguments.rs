@@ -10,14 +10,14 @@ use crate::security::acl::{
 use crate::security::principal::Principal;
 use crate::tools::exception::Exception;
 use crate::tools::options::{OptionSpec, Options, Syntax};
-use crate::tools::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG};
+use crate::tools::session::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG};
 
 pub(super) const SYNTAX: Syntax = Syntax {
     purpose: "This tool helps to manage acls on kafka.",
     options: &[
         BOOTSTRAP_SERVER,
         COMMAND_CONFIG,
-        OptionSpec::missing("bootstrap-controller"),
+        BOOTSTRAP_CONTROLLER,
         OptionSpec::flag("add", "Add ACLs."),
         OptionSpec::flag("remove", "Remove ACLs."),
         OptionSpec::flag("list", "List the ACLs of the given resources, or all."),
@@ -105,7 +105,11 @@ pub(super) fn check(options: &Options) -> Result<(), ExitCode> {
         false => Ok(()),
     };
     reject_if(
-        !has(BOOTSTRAP_SERVER.name),
+        has(BOOTSTRAP_SERVER.name) && has(BOOTSTRAP_CONTROLLER.name),
+        "Only one of --bootstrap-server or --bootstrap-controller must be specified",
+    )?;
+    reject_if(
+        !has(BOOTSTRAP_SERVER.name) && !has(BOOTSTRAP_CONTROLLER.name),
         "One of --bootstrap-server or --bootstrap-controller must be specified",
     )?;
     let actions = ["add", "remove", "list"].into_iter().filter(|it| has(it));

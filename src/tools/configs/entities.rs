@@ -3,7 +3,7 @@
 use super::failure::Failure;
 use crate::os::net;
 use crate::tools::options::Options;
-use crate::tools::session::BOOTSTRAP_SERVER;
+use crate::tools::session::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EntityType {
@@ -204,10 +204,12 @@ fn parse_types(options: &Options) -> Result<Vec<EntityType>, Failure> {
             repeated.join(",")
         )));
     }
-    if !options.has(BOOTSTRAP_SERVER.name) {
-        return Err(Failure::invalid(
-            "Either --bootstrap-server or --bootstrap-controller must be specified.",
-        ));
+    let has_server = options.has(BOOTSTRAP_SERVER.name);
+    if has_server == options.has(BOOTSTRAP_CONTROLLER.name) {
+        return Err(Failure::invalid(match has_server {
+            true => "Only one of --bootstrap-server or --bootstrap-controller can be specified",
+            false => "Either --bootstrap-server or --bootstrap-controller must be specified.",
+        }));
     }
     let parse = |name: &&str| {
         let known = TYPES.iter().find(|(_, known)| known == name);

@@ -22,7 +22,7 @@ use self::entities::Entities;
 use self::failure::Failure;
 use super::options::{OptionSpec, Options, Syntax};
 use super::output::{print_error, print_line};
-use super::session::{self, BOOTSTRAP_SERVER, COMMAND_CONFIG};
+use super::session::{self, BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use super::tool::Tool;
 
 pub(crate) const TOOL: Tool = Tool::with_options(
@@ -33,7 +33,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
         options: &[
             BOOTSTRAP_SERVER,
             COMMAND_CONFIG,
-            OptionSpec::missing("bootstrap-controller"),
+            BOOTSTRAP_CONTROLLER,
             OptionSpec::flag("describe", "List options that were set."),
             OptionSpec::flag("alter", "Set or remove options."),
             OptionSpec::flag(

@@ -17,7 +17,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::changes::Changes;
 use super::entities::{Entities, EntityType};
 use super::failure::{Failure, request_error};
-use crate::client::{Cluster, Target};
+use crate::client::{Cluster, EndpointType, Target};
 use crate::metadata::names::validate_topic_name;
 use crate::protocol::error::ErrorCode;
 use crate::tools::exception::Exception;
@@ -260,7 +260,13 @@ pub(super) async fn alter(
         .with_resource_name(string(name))
         .with_configs(removed.chain(set).collect());
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    let response = cluster.call(target(kind, name), &request).await?;
+    // Among controllers, only the active one stores options. Each has its own log levels.
+    let is_stored = kind != EntityType::BrokerLoggers;
+    let target = match cluster.endpoint_type() {
+        EndpointType::Controller if is_stored => Target::Controller,
+        EndpointType::Controller | EndpointType::Broker => target(kind, name),
+    };
+    let response = cluster.call(target, &request).await?;
     for result in response.responses {
         let outcome = Exception::check(result.error_code, result.error_message.as_deref());
         outcome.map_err(request_error)?;

@@ -1,0 +1,130 @@
+//! `barnabas features`: describes and changes the levels of features, as `kafka-features.sh`.
+//!
+//! - `update`: upgrades, downgrades and disables features.
+//! - `releases`: the levels of a release and their dependencies, which need no cluster.
+
+pub(crate) mod releases;
+mod update;
+
+use super::admin::{self, request_error};
+use super::exception::Exception;
+use super::output::print_line;
+use super::session::ClientProperties;
+use super::subcommands::{Argument, Call, Command, Parser};
+use super::tool::Tool;
+use crate::client::{Target, api_versions_request};
+use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
+
+use self::update::{DRY_RUN, FEATURE, METADATA, RELEASE_VERSION, UNSAFE};
+
+const COMMAND_CONFIG: Argument = Argument::with_value(
+    "--command-config",
+    "",
+    "FILE",
+    "A file with options of the client, such as request.timeout.ms.",
+);
+
+pub(crate) const TOOL: Tool = Tool::with_subcommands(
+    "features",
+    Parser {
+        program: "kafka-features",
+        text: "Describes and changes the levels of the features of a cluster.",
+        arguments: &[
+            admin::bootstrap_server(""),
+            admin::bootstrap_controller(""),
+            COMMAND_CONFIG,
+        ],
+        commands: &[
+            Command {
+                name: "describe",
+                text: "Print the supported and the current levels.",
+                arguments: &[],
+            },
+            Command {
+                name: "upgrade",
+                text: "Raise the levels of features.",
+                arguments: &[METADATA, RELEASE_VERSION, FEATURE, DRY_RUN],
+            },
+            Command {
+                name: "downgrade",
+                text: "Lower the levels of features.",
+                arguments: &[METADATA, RELEASE_VERSION, FEATURE, UNSAFE, DRY_RUN],
+            },
+            Command {
+                name: "disable",
+                text: "Lower the levels of features to 0.",
+                arguments: &[
+                    Argument::with_value("--feature", "", "NAME", "A feature. Can be repeated."),
+                    UNSAFE,
+                    DRY_RUN,
+                ],
+            },
+            Command {
+                name: "version-mapping",
+                text: "Print the levels of all features in a release, by default in the newest.",
+                arguments: &[RELEASE_VERSION],
+            },
+            Command {
+                name: "feature-dependencies",
+                text: "Print which other features the level of a feature needs.",
+                arguments: &[FEATURE.required()],
+            },
+        ],
+    },
+    |call| Box::pin(async move { admin::finish(execute(&call).await) }),
+);
+
+async fn execute(call: &Call) -> Result<(), Exception> {
+    let properties = ClientProperties::read(call.value(COMMAND_CONFIG.long))?;
+    match call.command.name {
+        "describe" => describe(call, &properties).await,
+        "version-mapping" => {
+            releases::print_levels(call.value(RELEASE_VERSION.long)).map_err(Exception::terse)
+        }
+        "feature-dependencies" => print_dependencies(call).map_err(Exception::terse),
+        _ => update::run(call, &properties).await,
+    }
+}
+
+fn print_dependencies(call: &Call) -> Result<(), String> {
+    for argument in call.values(FEATURE.long) {
+        let (name, level) = update::parse_level(argument)?;
+        let unknown_level = || format!("No feature:{name} with feature level {level}");
+        releases::print_dependencies(name, level, unknown_level)?;
+    }
+    Ok(())
+}
+
+async fn describe(call: &Call, properties: &ClientProperties) -> Result<(), Exception> {
+    let mut cluster = admin::connect(call, properties).await?;
+    let response = cluster.call(Target::Any, &api_versions_request()).await;
+    let mut response = response.map_err(request_error)?;
+    admin::check(response.error_code, None)?;
+    let epoch = match response.finalized_features_epoch {
+        ..0 => "-".to_owned(),
+        epoch => epoch.to_string(),
+    };
+    let supported = &mut response.supported_features;
+    supported.sort_by(|a, b| a.name.cmp(&b.name));
+    for feature in supported {
+        let name = feature.name.as_str();
+        let mut finalized = response.finalized_features.iter();
+        let finalized = finalized.find(|it| it.name == feature.name);
+        let finalized = finalized.map_or(0, |it| it.max_version_level);
+        let levels = [feature.min_version, feature.max_version, finalized];
+        let [min, max, finalized] = levels.map(|level| level_name(name, level));
+        print_line(format_args!(
+            "Feature: {name}\tSupportedMinVersion: {min}\tSupportedMaxVersion: {max}\t\
+             FinalizedVersionLevel: {finalized}\tEpoch: {epoch}"
+        ));
+    }
+    Ok(())
+}
+
+fn level_name(feature: &str, level: i16) -> String {
+    match MetadataVersion(level).name() {
+        _ if feature != METADATA_VERSION => level.to_string(),
+        Some(release) => release.to_owned(),
+        None => format!("UNKNOWN {level}"),
+    }
+}

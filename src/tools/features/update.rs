@@ -1,0 +1,186 @@
+//! Upgrades, downgrades and disables features (UpdateFeatures).
+
+use std::collections::BTreeMap;
+
+use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
+use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
+
+use crate::metadata::releases::FEATURES;
+use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
+use crate::tools::admin::{self, ClientFailure};
+use crate::tools::exception::Exception;
+use crate::tools::names::string;
+use crate::tools::output::print_line;
+use crate::tools::session::ClientProperties;
+use crate::tools::subcommands::{Argument, Call};
+
+pub(super) const METADATA: Argument = Argument::with_value(
+    "--metadata",
+    "",
+    "RELEASE",
+    "Deprecated: the release for metadata.version alone, such as 4.1-IV1.",
+);
+pub(super) const RELEASE_VERSION: Argument = Argument::with_value(
+    "--release-version",
+    "",
+    "RELEASE",
+    "The release of Kafka whose levels of all features are meant, such as 4.1.",
+);
+pub(super) const FEATURE: Argument = Argument::with_value(
+    "--feature",
+    "",
+    "NAME=LEVEL",
+    "A feature and its level, such as kraft.version=1. Can be repeated.",
+);
+pub(super) const UNSAFE: Argument = Argument::flag(
+    "--unsafe",
+    "",
+    "Request the change even if it may lose metadata.",
+);
+pub(super) const DRY_RUN: Argument =
+    Argument::flag("--dry-run", "", "Check the change without making it.");
+
+/// The types of an update in the protocol.
+const UPGRADE: i8 = 1;
+const SAFE_DOWNGRADE: i8 = 2;
+const UNSAFE_DOWNGRADE: i8 = 3;
+
+type Levels<'a> = BTreeMap<&'a str, i16>;
+
+/// Runs `upgrade`, `downgrade` or `disable`, and prints the result for each feature.
+pub(super) async fn run(call: &Call, properties: &ClientProperties) -> Result<(), Exception> {
+    let levels = wanted_levels(call).map_err(Exception::terse)?;
+    let response = match send(call, properties, &levels).await {
+        Ok(response) => Ok(response),
+        Err(ClientFailure::Request(error)) => Err(error),
+        Err(ClientFailure::Options(error)) => return Err(error),
+    };
+    let verb = call.command.name;
+    let (done, refused) = match call.has(DRY_RUN.long) {
+        true => ("can be", "Can not"),
+        false => ("was", "Could not"),
+    };
+    let mut failures = 0;
+    for (name, level) in &levels {
+        let target = match verb {
+            "disable" => String::new(),
+            _ => format!(" to {level}"),
+        };
+        let response = response.as_ref().map_err(Exception::clone);
+        let outcome = response.and_then(|response| outcome_of(response, name));
+        failures += usize::from(outcome.is_err());
+        print_line(match outcome {
+            Ok(()) => format!("{name} {done} {verb}d{target}."),
+            Err(error) => format!("{refused} {verb} {name}{target}. {}", error.message()),
+        });
+    }
+    match failures {
+        0 => Ok(()),
+        _ => Err(Exception::terse(format!(
+            "{failures} out of {} operation(s) failed.",
+            levels.len()
+        ))),
+    }
+}
+
+async fn send(
+    call: &Call,
+    properties: &ClientProperties,
+    levels: &Levels<'_>,
+) -> Result<UpdateFeaturesResponse, ClientFailure> {
+    let upgrade_type = match call.command.name {
+        "upgrade" => UPGRADE,
+        _ if call.has(UNSAFE.long) => UNSAFE_DOWNGRADE,
+        _ => SAFE_DOWNGRADE,
+    };
+    let updates = levels.iter().map(|(name, level)| {
+        FeatureUpdateKey::default()
+            .with_feature(string(name))
+            .with_max_version_level(*level)
+            .with_upgrade_type(upgrade_type)
+    });
+    let mut cluster = admin::connect(call, properties).await?;
+    let request = UpdateFeaturesRequest::default()
+        .with_timeout_ms(admin::timeout_ms(&cluster))
+        .with_feature_updates(updates.collect())
+        .with_validate_only(call.has(DRY_RUN.long));
+    let response = admin::call_controller(&mut cluster, &request, |it| it.error_code).await;
+    response.map_err(|error| ClientFailure::Request(error.into()))
+}
+
+/// From version 2 on, a response has one result for all features.
+fn outcome_of(response: &UpdateFeaturesResponse, name: &str) -> Result<(), Exception> {
+    Exception::check(response.error_code, response.error_message.as_deref())?;
+    let mut results = response.results.iter();
+    let own = results.find(|result| result.feature.as_str() == name);
+    own.map_or(Ok(()), |own| {
+        Exception::check(own.error_code, own.error_message.as_deref())
+    })
+}
+
+fn wanted_levels(call: &Call) -> Result<Levels<'_>, String> {
+    let verb = call.command.name;
+    if let Some(release) = call.value(RELEASE_VERSION.long) {
+        if call.has(METADATA.long) || call.has(FEATURE.long) {
+            return Err("Can not specify `release-version` with other feature flags.".to_owned());
+        }
+        let version = parse_release(release)?;
+        let levels = FEATURES.iter();
+        let levels = levels.map(|feature| (feature.name, feature.default_level(version)));
+        let levels = levels.filter(|(_, level)| verb != "upgrade" || *level > 0);
+        return Ok(levels.chain([(METADATA_VERSION, version.0)]).collect());
+    }
+    let mut levels = Levels::new();
+    if let Some(release) = call.value(METADATA.long) {
+        print_line(" `metadata` flag is deprecated and may be removed in a future release.");
+        levels.insert(METADATA_VERSION, parse_release(release)?.0);
+    }
+    for argument in call.values(FEATURE.long) {
+        let (name, level) = match verb {
+            "disable" => (argument, 0),
+            _ => parse_level(argument)?,
+        };
+        check_update(verb, name, level)?;
+        if levels.insert(name, level).is_some() {
+            return Err(format!("Feature {name} was specified more than once."));
+        }
+    }
+    match levels.is_empty() {
+        true => Err(format!("You must specify at least one feature to {verb}")),
+        false => Ok(levels),
+    }
+}
+
+/// The checks of Java's admin client.
+fn check_update(verb: &str, name: &str, level: i16) -> Result<(), &'static str> {
+    match level {
+        0 if verb == "upgrade" => Err(
+            "The upgradeType flag should be set to SAFE_DOWNGRADE or UNSAFE_DOWNGRADE when the \
+             provided maxVersionLevel:0 is < 1.",
+        ),
+        ..0 => Err("Cannot specify a negative version level."),
+        _ if name.trim().is_empty() => Err("Provided feature can not be empty."),
+        _ => Ok(()),
+    }
+}
+
+fn parse_release(release: &str) -> Result<MetadataVersion, String> {
+    MetadataVersion::from_name(release).ok_or_else(|| {
+        let levels = MetadataVersion::OLDEST.0..=MetadataVersion::NEWEST.0;
+        let names = levels.filter_map(|level| MetadataVersion(level).name());
+        let names = names.collect::<Vec<_>>().join(", ");
+        format!("Unknown {METADATA_VERSION} {release}. Supported {METADATA_VERSION} are {names}")
+    })
+}
+
+/// Splits `name=level`.
+pub(super) fn parse_level(argument: &str) -> Result<(&str, i16), String> {
+    let invalid = |why: &str| format!("Can't parse feature=level string {argument}: {why}.");
+    let parts = argument.split_once('=');
+    let (name, level) = parts.ok_or_else(|| invalid("equals sign not found"))?;
+    let level = level.trim();
+    match level.parse() {
+        Ok(level) => Ok((name.trim(), level)),
+        Err(_) => Err(invalid(&format!("unable to parse {level} as a short"))),
+    }
+}

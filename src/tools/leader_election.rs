@@ -1,0 +1,195 @@
+//! `barnabas leader-election`: elects preferred or unclean leaders, as `kafka-leader-election.sh`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
+use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
+
+use super::admin::{self, ClientFailure, request_error};
+use super::exception::Exception;
+use super::json_file::{self, Json, syntax_error};
+use super::lists::{by_topic, duplicates, join};
+use super::names::topic_name;
+use super::options::{OptionSpec, Options, Syntax};
+use super::output::print_line;
+use super::session::{BOOTSTRAP_SERVER, Bootstrap, ClientProperties};
+use super::tool::Tool;
+use crate::base::TopicPartition;
+use crate::protocol::error::ErrorCode;
+
+pub(crate) const TOOL: Tool = Tool::with_options(
+    "leader-election",
+    Syntax {
+        purpose: "This tool attempts to elect a new leader for a set of topic partitions. The type \
+                  of elections supported are preferred replicas and unclean replicas.",
+        options: &[
+            BOOTSTRAP_SERVER,
+            OptionSpec::with_value(
+                "admin.config",
+                "String: properties file",
+                "A file with options of the client, such as request.timeout.ms.",
+            ),
+            OptionSpec::with_value(
+                "election-type",
+                "String: election type",
+                "REQUIRED: preferred makes the first replica the leader. unclean gives a partition \
+                 without a leader one that is not in sync, which can lose records.",
+            ),
+            OptionSpec::with_value("topic", "String: topic", "The topic of one partition."),
+            OptionSpec::with_value("partition", "Integer: partition", "That partition."),
+            OptionSpec::flag("all-topic-partitions", "All partitions that need it."),
+            OptionSpec::with_value(
+                "path-to-json-file",
+                "String: JSON file",
+                r#"A file with partitions: {"partitions": [{"topic": "a", "partition": 1}]}"#,
+            ),
+        ],
+    },
+    |options| Box::pin(async move { admin::finish(execute(&options).await) }),
+);
+
+const RUNTIME_EXCEPTION: &str = "java.lang.RuntimeException";
+
+/// The types of election by their codes in the protocol.
+const TYPES: [(i8, &str); 2] = [(0, "PREFERRED"), (1, "UNCLEAN")];
+
+async fn execute(options: &Options) -> Result<(), Exception> {
+    check_options(options).map_err(Exception::operation_failed)?;
+    let typed = options.value("election-type").unwrap_or_default();
+    let mut types = TYPES.into_iter();
+    let election = types.find(|(_, name)| name.eq_ignore_ascii_case(typed));
+    let (code, name) = election.ok_or_else(|| Exception::unparsable("election-type", typed))?;
+    let partitions = chosen_partitions(options)?;
+    let mut properties = ClientProperties::read(options.value("admin.config"))?;
+    properties.merge("default.api.timeout.ms", None, "30000");
+    properties.merge("request.timeout.ms", None, "15000");
+    match elect(options, &properties, code, partitions).await {
+        Ok(response) => report(name, &response),
+        Err(ClientFailure::Options(error)) => Err(error),
+        Err(ClientFailure::Request(error)) => {
+            let message = if error.is(ErrorCode::RequestTimedOut) {
+                "Timeout waiting for election results"
+            } else if error.is(ErrorCode::ClusterAuthorizationFailed) {
+                "Not authorized to perform leader election"
+            } else {
+                return Err(request_error(error).wrap(RUNTIME_EXCEPTION));
+            };
+            print_line(message);
+            Err(Exception::operation_failed(message))
+        }
+    }
+}
+
+fn check_options(options: &Options) -> Result<(), String> {
+    let mut missing = vec![BOOTSTRAP_SERVER.name, "election-type"];
+    missing.retain(|name| !options.has(name));
+    let choices = ["topic", "all-topic-partitions", "path-to-json-file"];
+    let chosen = choices.iter().filter(|name| options.has(name)).count();
+    match (options.has("topic"), options.has("partition")) {
+        _ if !missing.is_empty() => Err(format!(
+            "Missing required option(s): {}",
+            missing.join(", ")
+        )),
+        _ if chosen != 1 => Err(format!(
+            "One and only one of the following options is required: {}",
+            choices.join(", ")
+        )),
+        (true, false) => Err("Missing required option(s): partition".to_owned()),
+        (false, true) => Err("Option partition is only allowed if topic is used".to_owned()),
+        (true, true) | (false, false) => Ok(()),
+    }
+}
+
+/// `None` stands for all partitions.
+fn chosen_partitions(options: &Options) -> Result<Option<Vec<TopicPartition>>, Exception> {
+    if let Some(file) = options.value("path-to-json-file") {
+        return read_partitions(file).map(Some);
+    }
+    let named = options.value("topic").zip(options.parsed("partition")?);
+    Ok(named.map(|(topic, partition)| vec![TopicPartition::new(topic, partition)]))
+}
+
+fn read_partitions(file: &str) -> Result<Vec<TopicPartition>, Exception> {
+    let unchecked = |error: Exception| error.wrap(RUNTIME_EXCEPTION);
+    let document = json_file::read(file).map_err(unchecked)?;
+    let document = document.map_err(|why| syntax_error(&why, "Replica election data is empty"))?;
+    let Some(list) = Json(&document).optional("partitions").map_err(unchecked)? else {
+        let message = "Replica election data is missing \"partitions\" field";
+        return Err(Exception::operation_failed(message));
+    };
+    let partitions = list.elements().map_err(unchecked)?.map(Json::partition);
+    let partitions: Result<Vec<_>, _> = partitions.collect();
+    let partitions = partitions.map_err(unchecked)?;
+    let repeated = duplicates(&partitions);
+    if !repeated.is_empty() {
+        return Err(Exception::operation_failed(format!(
+            "Replica election data contains duplicate partitions: [{}]",
+            join(repeated, ", ")
+        )));
+    }
+    Ok(partitions)
+}
+
+async fn elect(
+    options: &Options,
+    properties: &ClientProperties,
+    election_type: i8,
+    partitions: Option<Vec<TopicPartition>>,
+) -> Result<ElectLeadersResponse, ClientFailure> {
+    let bootstrap = Bootstrap::of(options);
+    let mut cluster = admin::connect_to(bootstrap, properties, "adminclient-1").await?;
+    let topics = partitions.as_ref().map(|partitions| {
+        let topics = by_topic(partitions).into_iter().map(|(topic, indexes)| {
+            TopicPartitions::default()
+                .with_topic(topic_name(topic))
+                .with_partitions(indexes)
+        });
+        topics.collect()
+    });
+    let request = ElectLeadersRequest::default()
+        .with_election_type(election_type)
+        .with_topic_partitions(topics)
+        .with_timeout_ms(admin::timeout_ms(&cluster));
+    let response = admin::call_controller(&mut cluster, &request, |it| it.error_code).await;
+    let response = response.map_err(|error| ClientFailure::Request(error.into()))?;
+    Exception::check(response.error_code, None).map_err(ClientFailure::Request)?;
+    Ok(response)
+}
+
+fn report(election: &str, response: &ElectLeadersResponse) -> Result<(), Exception> {
+    let (mut elected, mut unchanged) = (BTreeSet::new(), BTreeSet::new());
+    let mut failed = BTreeMap::new();
+    for topic in &response.replica_election_results {
+        for result in &topic.partition_result {
+            let partition = TopicPartition::new(topic.topic.as_str(), result.partition_id);
+            match Exception::check(result.error_code, result.error_message.as_deref()) {
+                Ok(()) => elected.insert(partition),
+                Err(error) if error.is(ErrorCode::ElectionNotNeeded) => unchanged.insert(partition),
+                Err(error) => failed.insert(partition, error).is_none(),
+            };
+        }
+    }
+    if !elected.is_empty() {
+        print_line(format_args!(
+            "Successfully completed leader election ({election}) for partitions {}",
+            join(elected, ", ")
+        ));
+    }
+    if !unchanged.is_empty() {
+        print_line(format_args!(
+            "Valid replica already elected for partitions {}",
+            join(unchanged, ", ")
+        ));
+    }
+    for (partition, error) in &failed {
+        print_line(format_args!(
+            "Error completing leader election ({election}) for partition: {partition}: {error}"
+        ));
+    }
+    match failed.len() {
+        0 => Ok(()),
+        count => Err(Exception::operation_failed(format!(
+            "{count} replica(s) could not be elected"
+        ))),
+    }
+}

@@ -1,0 +1,166 @@
+//! Adds and removes a voter (AddRaftVoter and RemoveRaftVoter, KIP-853).
+
+use std::path::Path;
+use std::slice;
+
+use kafka_protocol::messages::add_raft_voter_request::Listener;
+use kafka_protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
+
+use crate::base::Uuid;
+use crate::config::listeners::{Endpoint, parse_endpoints, print_endpoints};
+use crate::os::disk::Disk;
+use crate::tools::admin::{self, request_error};
+use crate::tools::exception::Exception;
+use crate::tools::names::string;
+use crate::tools::output::print_line;
+use crate::tools::session::ClientProperties;
+use crate::tools::subcommands::{Argument, Call};
+
+const DRY_RUN: Argument = Argument::flag("--dry-run", "", "Print the change without making it.");
+const ID: Argument = Argument::with_value("--controller-id", "-i", "ID", "The id of the voter.")
+    .number::<i32>()
+    .required();
+const DIRECTORY_ID: Argument = Argument::with_value(
+    "--controller-directory-id",
+    "-d",
+    "DIRECTORY_ID",
+    "The id of its metadata directory, as describe prints it.",
+)
+.required();
+
+pub(super) const ADD_ARGUMENTS: &[Argument] = &[DRY_RUN];
+pub(super) const REMOVE_ARGUMENTS: &[Argument] = &[ID, DIRECTORY_ID, DRY_RUN];
+
+/// Adds the controller that has these options. Its metadata directory must be on this machine.
+pub(super) async fn add(call: &Call, properties: &ClientProperties) -> Result<(), Exception> {
+    let id = controller_id(properties)?;
+    let directory = directory_id(metadata_directory(properties)?)?;
+    let endpoints = controller_endpoints(properties)?;
+    let mut done = "DRY RUN of adding";
+    if !call.has(DRY_RUN.long) {
+        let mut cluster = admin::connect(call, properties).await?;
+        let listeners = endpoints.iter().map(|endpoint| {
+            Listener::default()
+                .with_name(string(&endpoint.listener))
+                .with_host(string(&endpoint.host))
+                .with_port(endpoint.port)
+        });
+        let request = AddRaftVoterRequest::default()
+            .with_cluster_id(None)
+            .with_timeout_ms(admin::timeout_ms(&cluster))
+            .with_voter_id(id)
+            .with_voter_directory_id(directory.into())
+            .with_listeners(listeners.collect());
+        let response = admin::call_controller(&mut cluster, &request, |it| it.error_code).await;
+        let response = response.map_err(request_error)?;
+        admin::check(response.error_code, response.error_message.as_ref())?;
+        done = "Added";
+    }
+    let endpoints = endpoints.iter().map(slice::from_ref).map(print_endpoints);
+    print_line(format_args!(
+        "{done} controller {id} with directory id {directory} and endpoints: {}",
+        endpoints.collect::<Vec<_>>().join(", ")
+    ));
+    Ok(())
+}
+
+pub(super) async fn remove(call: &Call, properties: &ClientProperties) -> Result<(), Exception> {
+    let id: i32 = call.number(ID.long).unwrap_or_default();
+    if id < 0 {
+        let message = format!("Invalid negative --controller-id: {id}");
+        return Err(Exception::terse(message));
+    }
+    // Java also accepts the padding of base64.
+    let directory = call.value(DIRECTORY_ID.long).unwrap_or_default();
+    let directory = directory.strip_suffix("==").unwrap_or(directory);
+    let directory: Uuid = directory.parse().map_err(|why| {
+        Exception::terse(format!("Failed to parse --controller-directory-id: {why}"))
+    })?;
+    let mut done = "DRY RUN of removing";
+    if !call.has(DRY_RUN.long) {
+        let mut cluster = admin::connect(call, properties).await?;
+        let request = RemoveRaftVoterRequest::default()
+            .with_cluster_id(None)
+            .with_voter_id(id)
+            .with_voter_directory_id(directory.into());
+        let response = admin::call_controller(&mut cluster, &request, |it| it.error_code).await;
+        let response = response.map_err(request_error)?;
+        admin::check(response.error_code, response.error_message.as_ref())?;
+        done = "Removed";
+    }
+    // Kafka's tool prints two spaces too.
+    print_line(format_args!(
+        "{done}  KRaft controller {id} with directory id {directory}"
+    ));
+    Ok(())
+}
+
+fn not_of_a_controller(why: &str) -> Exception {
+    Exception::terse(format!(
+        "{why}. Is this a valid controller configuration file?"
+    ))
+}
+
+fn controller_id(properties: &ClientProperties) -> Result<i32, Exception> {
+    let text = properties.get("node.id");
+    let text =
+        text.ok_or_else(|| not_of_a_controller("node.id not found in configuration file"))?;
+    let id: i32 = text.parse().map_err(|_| Exception::number_format(text))?;
+    let roles = properties.get("process.roles").unwrap_or_default();
+    if id < 0 {
+        Err(not_of_a_controller(
+            "node.id was negative in configuration file",
+        ))
+    } else if !roles.contains("controller") {
+        Err(not_of_a_controller(
+            "process.roles did not contain 'controller' in configuration file",
+        ))
+    } else {
+        Ok(id)
+    }
+}
+
+fn metadata_directory(properties: &ClientProperties) -> Result<&str, Exception> {
+    let first_of_logs = || properties.get("log.dirs")?.split(',').next();
+    let directory = properties.get("metadata.log.dir").or_else(first_of_logs);
+    let directory = directory.map(str::trim);
+    directory.ok_or_else(|| not_of_a_controller("Neither metadata.log.dir nor log.dirs were found"))
+}
+
+fn directory_id(directory: &str) -> Result<Uuid, Exception> {
+    let file = Path::new(directory).join("meta.properties");
+    if !Disk.exists(&file) {
+        let message = format!("Unable to read meta.properties from {directory}");
+        return Err(Exception::terse(message));
+    }
+    let stored = ClientProperties::read(file.to_str())?;
+    let id = stored.get("directory.id").and_then(|id| id.parse().ok());
+    id.ok_or_else(|| Exception::terse(format!("No directory id found in {directory}")))
+}
+
+/// The address of each listener for controllers: the advertised one if there is one.
+fn controller_endpoints(properties: &ClientProperties) -> Result<Vec<Endpoint>, Exception> {
+    let parse = |option| {
+        let parsed = parse_endpoints(properties.get(option).unwrap_or_default());
+        parsed.map_err(|why| Exception::terse(why.message))
+    };
+    let known = [parse("advertised.listeners")?, parse("listeners")?].concat();
+    let names = properties.get("controller.listener.names");
+    let names =
+        names.ok_or_else(|| not_of_a_controller("controller.listener.names was not found"))?;
+    let mut endpoints = Vec::new();
+    for name in names.trim_end_matches(',').split(',') {
+        let name = name.trim().to_uppercase();
+        let Some(mut endpoint) = known.iter().find(|it| it.listener == name).cloned() else {
+            let message = format!("Cannot find information about controller listener name: {name}");
+            return Err(Exception::terse(message));
+        };
+        if endpoint.host.is_empty() {
+            endpoint.host = "localhost".to_owned();
+        }
+        if !endpoints.contains(&endpoint) {
+            endpoints.push(endpoint);
+        }
+    }
+    Ok(endpoints)
+}

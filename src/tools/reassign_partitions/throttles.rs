@@ -1,0 +1,206 @@
+//! Sets and removes the options that limit the rate of moves (IncrementalAlterConfigs). A broker has
+//! the rates, and a topic lists the replicas to which they apply (KIP-73).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kafka_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
+use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
+
+use super::plan::Assignment;
+use super::requests::Reassignments;
+use crate::base::TopicPartition;
+use crate::client::{Cluster, EndpointType, Target};
+use crate::tools::admin::{self, request_error};
+use crate::tools::exception::Exception;
+use crate::tools::lists::join;
+use crate::tools::names::string;
+
+const LEADER_RATE: &str = "leader.replication.throttled.rate";
+const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
+const DIRECTORY_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
+const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
+const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
+
+/// The types of resources and the operations in the protocol.
+const TOPIC: i8 = 2;
+const BROKER: i8 = 4;
+const SET: i8 = 0;
+const DELETE: i8 = 1;
+
+/// The brokers that have a partition, any of which may send it, and those that receive it.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Move {
+    sources: BTreeSet<i32>,
+    destinations: BTreeSet<i32>,
+}
+
+pub(super) type Moves = BTreeMap<TopicPartition, Move>;
+
+/// The moves of a plan together with those in progress, since a topic has one list for all of them.
+pub(super) fn moves(ongoing: &Reassignments, current: &Assignment, wanted: &Assignment) -> Moves {
+    let mut moves = Moves::new();
+    for (partition, reassignment) in ongoing {
+        let destinations: BTreeSet<i32> = reassignment.adding.iter().copied().collect();
+        let replicas = reassignment.replicas.iter().copied();
+        let entry = moves.entry(partition.clone()).or_default();
+        entry.sources = replicas.filter(|id| !destinations.contains(id)).collect();
+        entry.destinations = destinations;
+    }
+    for (partition, replicas) in wanted {
+        let entry = moves.entry(partition.clone()).or_insert_with(|| Move {
+            sources: current
+                .get(partition)
+                .into_iter()
+                .flatten()
+                .copied()
+                .collect(),
+            destinations: BTreeSet::new(),
+        });
+        let replicas = replicas.iter().copied();
+        entry.destinations = replicas.filter(|id| !entry.sources.contains(id)).collect();
+    }
+    moves
+}
+
+/// The values of the two lists of each topic, for leaders and for followers.
+fn replica_lists(moves: &Moves) -> BTreeMap<&str, [String; 2]> {
+    // Kafka's tool sorts the entries as text.
+    let mut topics: BTreeMap<&str, [BTreeSet<String>; 2]> = BTreeMap::new();
+    for (TopicPartition { topic, partition }, one) in moves {
+        let lists = topics.entry(topic).or_default();
+        for (list, brokers) in lists.iter_mut().zip([&one.sources, &one.destinations]) {
+            list.extend(brokers.iter().map(|id| format!("{partition}:{id}")));
+        }
+    }
+    let topics = topics.into_iter();
+    let topics = topics.map(|(topic, lists)| (topic, lists.map(|list| join(list, ","))));
+    topics.collect()
+}
+
+/// Limits what each broker sends and receives for these moves to a rate in bytes per second.
+pub(super) async fn limit_moves(
+    cluster: &mut Cluster,
+    moves: &Moves,
+    rate: u64,
+) -> Result<(), Exception> {
+    let topics = replica_lists(moves).into_iter();
+    let topics = topics.map(|(topic, [leaders, followers])| {
+        let options = [
+            (LEADER_REPLICAS, Some(&*leaders)),
+            (FOLLOWER_REPLICAS, Some(&*followers)),
+        ];
+        resource(TOPIC, topic, &options)
+    });
+    alter(cluster, Target::Controller, topics.collect()).await?;
+    let brokers = moves.values();
+    let brokers = brokers.flat_map(|one| one.sources.union(&one.destinations));
+    let rate = rate.to_string();
+    let options = [LEADER_RATE, FOLLOWER_RATE].map(|name| (name, Some(&*rate)));
+    alter_brokers(cluster, &brokers.copied().collect(), &options).await
+}
+
+/// Limits what each broker copies between its log directories to a rate in bytes per second.
+pub(super) async fn limit_directory_moves(
+    cluster: &mut Cluster,
+    brokers: &BTreeSet<i32>,
+    rate: u64,
+) -> Result<(), Exception> {
+    let rate = rate.to_string();
+    alter_brokers(cluster, brokers, &[(DIRECTORY_RATE, Some(&rate))]).await
+}
+
+pub(super) async fn clear_brokers(
+    cluster: &mut Cluster,
+    brokers: &BTreeSet<i32>,
+) -> Result<(), Exception> {
+    let options = [LEADER_RATE, FOLLOWER_RATE, DIRECTORY_RATE].map(|name| (name, None));
+    alter_brokers(cluster, brokers, &options).await
+}
+
+pub(super) async fn clear_topics(
+    cluster: &mut Cluster,
+    topics: &BTreeSet<&str>,
+) -> Result<(), Exception> {
+    let options = [LEADER_REPLICAS, FOLLOWER_REPLICAS].map(|name| (name, None));
+    let topics = topics.iter().map(|topic| resource(TOPIC, topic, &options));
+    alter(cluster, Target::Controller, topics.collect()).await
+}
+
+/// An option without a value is removed.
+fn resource(kind: i8, name: &str, options: &[(&str, Option<&str>)]) -> AlterConfigsResource {
+    let options = options.iter().map(|(name, value)| {
+        AlterableConfig::default()
+            .with_name(string(name))
+            .with_config_operation(if value.is_some() { SET } else { DELETE })
+            .with_value(value.map(string))
+    });
+    AlterConfigsResource::default()
+        .with_resource_type(kind)
+        .with_resource_name(string(name))
+        .with_configs(options.collect())
+}
+
+/// Changes all brokers that can be changed, and returns the first error.
+async fn alter_brokers(
+    cluster: &mut Cluster,
+    brokers: &BTreeSet<i32>,
+    options: &[(&str, Option<&str>)],
+) -> Result<(), Exception> {
+    let mut outcome = Ok(());
+    for id in brokers {
+        // A broker accepts only changes of its own options.
+        let target = match cluster.endpoint_type() {
+            EndpointType::Broker => Target::Broker(*id),
+            EndpointType::Controller => Target::Controller,
+        };
+        let resources = vec![resource(BROKER, &id.to_string(), options)];
+        outcome = outcome.and(alter(cluster, target, resources).await);
+    }
+    outcome
+}
+
+async fn alter(
+    cluster: &mut Cluster,
+    target: Target,
+    resources: Vec<AlterConfigsResource>,
+) -> Result<(), Exception> {
+    let request = IncrementalAlterConfigsRequest::default().with_resources(resources);
+    let first_error = |response: &IncrementalAlterConfigsResponse| {
+        let mut codes = response.responses.iter().map(|result| result.error_code);
+        codes.find(|code| *code != 0).unwrap_or_default()
+    };
+    let response = match target {
+        Target::Broker(_) => cluster.call(target, &request).await,
+        Target::Any | Target::Controller => {
+            admin::call_controller(cluster, &request, first_error).await
+        }
+    };
+    let mut results = response.map_err(request_error)?.responses.into_iter();
+    results.try_for_each(|it| admin::check(it.error_code, it.error_message.as_ref()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::requests::Reassignment;
+    use super::*;
+
+    #[test]
+    fn the_lists_of_a_topic_keep_the_moves_in_progress() {
+        let partition = |index| TopicPartition::new("t", index);
+        let from_1_to_2 = || Reassignment {
+            replicas: vec![2, 1],
+            adding: vec![2],
+            removing: vec![1],
+        };
+        let ongoing = [0, 2].map(|index| (partition(index), from_1_to_2()));
+        let current = [(partition(2), vec![2, 1]), (partition(10), vec![1, 2])];
+        let wanted = [(partition(2), vec![3]), (partition(10), vec![2, 3])];
+        let moves = moves(&ongoing.into(), &current.into(), &wanted.into());
+        assert_eq!(
+            replica_lists(&moves)["t"],
+            ["0:1,10:1,10:2,2:1", "0:2,10:3,2:3"]
+        );
+    }
+}
