@@ -6,6 +6,7 @@
 //! - `signals`: the signals that stop a node
 //! - `setup`: writes the configuration of a container
 //! - `health`: asks a node whether it is live, ready or can be stopped
+//! - `scripts`: the scripts of Kafka, and the commands that take their place
 //! - `storage`: formats and describes log directories
 //! - `quorum`: compares copies of the metadata, and rebuilds a quorum
 
@@ -13,6 +14,7 @@ mod health;
 mod logger_aliases;
 mod logging;
 mod quorum;
+mod scripts;
 mod settings;
 mod setup;
 mod signals;
@@ -25,6 +27,7 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
 
+use self::scripts::Script;
 use self::settings::StartArgs;
 use self::signals::StopSignals;
 use crate::base::version;
@@ -72,14 +75,23 @@ enum Command {
     Options,
     /// Print the list of all metrics as Markdown.
     Metrics,
-    /// One of Kafka's tools, by the name of its script without `kafka-`.
+    /// List the scripts of Apache Kafka, and the commands that take their place.
+    Scripts,
+    /// One of Kafka's tools, by the name of its script, with or without `kafka-` and `.sh`.
     #[command(external_subcommand)]
     Tool(Vec<String>),
 }
 
 /// Parses the command line, runs the command and returns the exit code.
 pub(crate) fn run() -> ExitCode {
-    let cli = Cli::parse_from(without_java_options(std::env::args_os()));
+    let words = without_java_options(std::env::args_os());
+    if let Some(script) = script_after_help(&words) {
+        return match script.help() {
+            Ok(text) => print_page(&(text + "\n")),
+            Err(why) => print_failure(&why),
+        };
+    }
+    let cli = Cli::parse_from(words);
     let start = match cli.command {
         Some(Command::Setup(args)) => return set_up(&args),
         Some(Command::Health(args)) => return check_health(&args),
@@ -89,6 +101,7 @@ pub(crate) fn run() -> ExitCode {
         Some(Command::Balance(args)) => return tools::balance::run(&args),
         Some(Command::Options) => return print_page(&options_as_markdown()),
         Some(Command::Metrics) => return print_page(&metrics_as_markdown()),
+        Some(Command::Scripts) => return print_page(&scripts::list()),
         Some(Command::Tool(words)) => return run_tool(&words),
         Some(Command::Start(start)) => start,
         None => StartArgs::default(),
@@ -113,18 +126,26 @@ pub(crate) fn run() -> ExitCode {
     }
 }
 
+/// The script in `barnabas help topics`. The parser knows only the other commands.
+fn script_after_help(words: &[OsString]) -> Option<Script> {
+    match words {
+        [_, help, name, ..] if help == "help" && name == "format" => Script::find("storage"),
+        [_, help, name, ..] if help == "help" => Script::find(name.to_str()?),
+        _ => None,
+    }
+}
+
 fn run_tool(words: &[String]) -> ExitCode {
     let (name, arguments) = words.split_first().expect("clap passes the name first");
-    if name == "storage" || name == "format" {
-        logging::initialize_for_tools();
+    let (script, arguments) = match name.as_str() {
         // `format` is short for `storage format`.
-        return storage::run(if name == "format" { words } else { arguments });
-    }
-    match tools::TOOLS.iter().find(|tool| tool.name == name) {
-        Some(tool) => {
-            logging::initialize_for_tools();
-            tool.run(arguments)
-        }
+        "format" => (Script::find("storage"), words),
+        name => (Script::find(name), arguments),
+    };
+    match script {
+        Some(script) => script
+            .run(arguments)
+            .unwrap_or_else(|why| print_failure(&why)),
         None => Cli::command()
             .error(
                 ErrorKind::InvalidSubcommand,
