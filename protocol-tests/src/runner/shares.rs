@@ -62,6 +62,7 @@ const SHARES: &[(&str, Share)] = &[
     ("mistakes_and_failures_are_handled_clearly", Share::None),
     ("pipelined_requests_are_answered_in_order", Share::None),
     ("the_data_tools_find_their_brokers_in_a_cluster_that_loses_one", Share::None),
+    ("built_in_cluster_tools_match_kafka", Share::None),
     ("top_and_capacity_read_a_cluster", Share::None),
     ("reported_group_bugs_are_absent", Share::None),
     ("reported_transaction_bugs_are_absent", Share::None),

@@ -1,6 +1,7 @@
 //! Topics, options and Kafka's command-line tools on one node.
 
 mod administration_takes_effect_at_once;
+mod built_in_cluster_tools_match_kafka;
 mod built_in_data_tools_match_kafka;
 mod built_in_tools_match_kafka;
 mod clients_push_their_metrics;

@@ -281,6 +281,29 @@ fn clients_get_an_address_that_they_can_reach_if_none_is_configured() {
 }
 
 #[test]
+fn each_script_of_kafka_runs_or_says_that_it_is_missing() {
+    let Some(image) = image_under_test() else {
+        return;
+    };
+    let node = Node::start(image, &[]);
+    let shell = |line: &str| node.container.exec(&["sh", "-c", line]);
+    shell("cub kafka-ready -b localhost:9092 1 60").expect_success();
+    let too_few = shell("cub kafka-ready -b localhost:9092 3 1");
+    assert!(!too_few.status.success());
+    assert_eq!(too_few.stderr, "cub: expected 3 brokers, but 1 answered\n");
+    let status = shell("kafka-metadata-quorum --bootstrap-server localhost:9092 describe --status");
+    assert!(status.expect_success().text().contains("LeaderId:"));
+    let missing = shell("/opt/kafka/bin/kafka-producer-perf-test.sh --topic t");
+    assert!(!missing.status.success());
+    assert!(
+        missing
+            .stderr
+            .contains("run bin/kafka-producer-perf-test.sh")
+    );
+    assert_eq!(shell("ls /opt/kafka/bin").text().lines().count(), 43);
+}
+
+#[test]
 fn a_client_that_is_sent_to_itself_leaves_a_hint() {
     let Some(image) = image_under_test() else {
         return;
