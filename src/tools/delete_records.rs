@@ -14,7 +14,9 @@ use serde_json::Value;
 use tracing::warn;
 
 use super::exception::Exception;
+use super::json_file::Json;
 use super::leaders::{Partition, Results, by_topic, call_leaders};
+use super::lists::join;
 use super::options::{OptionSpec, Options, Syntax};
 use super::output::{print_error, print_line};
 use super::session::{self, BOOTSTRAP_SERVER, COMMAND_CONFIG};
@@ -135,53 +137,29 @@ fn parse_offsets(text: &str) -> Result<Offsets, String> {
         warn!("The file of offsets cannot be parsed: {why}");
         "The input string is not a valid JSON"
     })?;
-    let fields = document.as_object();
-    let fields = fields.ok_or_else(|| format!("Expected JSON object, received {document}"))?;
-    match fields.get("version").map(integer).transpose()? {
-        None | Some(1) => {}
-        Some(version) => return Err(format!("Not supported version field value {version}")),
-    }
-    let entries = fields.get("partitions").ok_or("Missing partitions field")?;
-    let entries = entries
-        .as_array()
-        .ok_or_else(|| format!("Expected JSON array, received {entries}"))?;
+    offsets_in(Json(&document)).map_err(|error| error.message().to_owned())
+}
+
+fn offsets_in(document: Json<'_>) -> Result<Offsets, Exception> {
+    document.check_version()?;
+    let entries = document.optional("partitions")?;
+    let entries = entries.ok_or_else(|| Exception::operation_failed("Missing partitions field"))?;
     let (mut offsets, mut duplicates) = (Offsets::new(), BTreeSet::new());
-    for entry in entries {
-        let ((topic, index), offset) = parse_entry(entry)?;
-        let name = format!("{topic}-{index}");
-        if offsets.insert((topic, index), offset).is_some() {
-            duplicates.insert(name);
+    for entry in entries.elements()? {
+        let partition = entry.partition()?;
+        let key = (partition.topic.to_string(), partition.partition);
+        if offsets
+            .insert(key, entry.field("offset")?.long()?)
+            .is_some()
+        {
+            duplicates.insert(partition.to_string());
         }
     }
     if duplicates.is_empty() {
         return Ok(offsets);
     }
-    let duplicates = Vec::from_iter(duplicates).join(",");
-    Err(format!(
-        "Offset json file contains duplicate topic partitions: {duplicates}"
-    ))
-}
-
-fn parse_entry(entry: &Value) -> Result<(Partition, i64), String> {
-    let fields = entry.as_object();
-    let fields = fields.ok_or_else(|| format!("Expected JSON object, received {entry}"))?;
-    let field = |name: &str| {
-        let value = fields.get(name);
-        value.ok_or_else(|| format!("No such field exists: `{name}`"))
-    };
-    let topic = field("topic")?;
-    let topic = topic.as_str().ok_or_else(|| wrong_type("String", topic))?;
-    let index = integer(field("partition")?)?;
-    let offset = field("offset")?;
-    let offset = offset.as_i64().ok_or_else(|| wrong_type("Long", offset))?;
-    Ok(((topic.to_owned(), index), offset))
-}
-
-fn integer(value: &Value) -> Result<i32, String> {
-    let number = value.as_i64().and_then(|number| number.try_into().ok());
-    number.ok_or_else(|| wrong_type("Integer", value))
-}
-
-fn wrong_type(class: &str, value: &Value) -> String {
-    format!("Expected `{class}` value, received {value}")
+    Err(Exception::operation_failed(format!(
+        "Offset json file contains duplicate topic partitions: {}",
+        join(duplicates, ",")
+    )))
 }

@@ -88,6 +88,21 @@ impl<'a> Json<'a> {
         number.ok_or_else(|| self.unexpected("`Integer` value"))
     }
 
+    pub(super) fn long(self) -> Result<i64, Exception> {
+        let number = self.0.as_i64();
+        number.ok_or_else(|| self.unexpected("`Long` value"))
+    }
+
+    /// Returns an error unless the field `version` of a document is 1, which is its default.
+    pub(super) fn check_version(self) -> Result<(), Exception> {
+        match self.optional("version")?.map(Self::integer).transpose()? {
+            None | Some(1) => Ok(()),
+            Some(version) => Err(Exception::operation_failed(format!(
+                "Not supported version field value {version}"
+            ))),
+        }
+    }
+
     /// The fields `topic` and `partition` of an object.
     pub(super) fn partition(self) -> Result<TopicPartition, Exception> {
         let topic = self.field("topic")?.string()?;

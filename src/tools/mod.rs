@@ -7,6 +7,8 @@
 //! - `session`: connects to the cluster.
 //! - `admin`: requests to the active controller, with the errors of Java's admin client.
 //! - `json_file`: reads files in JSON.
+//! - `plan_file`: Kafka's JSON file with the replicas of partitions.
+//! - `moves`: the requests that move replicas and throttle the moves.
 //! - `lists`: lists in messages and requests.
 //! - `exception`: errors with the names and messages that Kafka's tools print.
 //! - `output`: lines and tables on standard output.
@@ -45,10 +47,14 @@ mod leaders;
 mod lists;
 mod log_dirs;
 mod metadata_quorum;
+mod moves;
 mod names;
 mod offsets;
 mod options;
 mod output;
+mod plan_file;
+#[cfg(test)]
+mod plan_file_test;
 mod reassign_partitions;
 mod record_format;
 mod sampling;

@@ -70,18 +70,26 @@ pub(super) fn print_table(columns: &[Width], rows: Vec<Vec<String>>) {
     }
 }
 
-/// Prints a header and rows whose cells are padded to the longest of their column and end with a tab.
-pub(super) fn print_tab_table(header: &[&str], mut rows: Vec<Vec<String>>) {
-    rows.insert(0, header.iter().map(|name| (*name).to_owned()).collect());
-    let longest = |column: usize| {
-        let cells = rows.iter().filter_map(|row| row.get(column));
-        cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
-    };
-    let widths: Vec<usize> = (0..header.len()).map(longest).collect();
-    for row in &rows {
-        let cells = row.iter().zip(&widths);
-        let cells = cells.map(|(cell, width)| format!("{cell:width$}\t"));
-        print_line(cells.collect::<String>());
+/// Prints a table in which each cell is padded to the width of its column and ends with a tab.
+pub(super) fn print_tab_table<const N: usize>(
+    titles: [&str; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+) {
+    let rows: Vec<_> = [titles.map(str::to_owned)]
+        .into_iter()
+        .chain(rows)
+        .collect();
+    let widths: [usize; N] = std::array::from_fn(|column| {
+        let cells = rows.iter().map(|row| row[column].chars().count());
+        cells.max().unwrap_or(0)
+    });
+    for row in rows {
+        let mut line = String::new();
+        for (cell, width) in row.iter().zip(widths) {
+            // A list of partitions can be wider than a format string allows.
+            line += &format!("{cell}{}\t", " ".repeat(width - cell.chars().count()));
+        }
+        print_line(line);
     }
 }
 

@@ -123,10 +123,10 @@ fn a_harmful_file_is_refused_with_the_reason() {
             "names broker 9, which the cluster does not have",
         ),
         ("[3,2]", "[3,3]", "names broker 3 twice"),
-        ("[3,2]", "[]", "names no broker"),
+        (r#"[3,2],"log_dirs":["any","any"]"#, "[]", "names no broker"),
         ("[3,2]", "[3,1]", "t-0 would be in 1 rack instead of 2"),
         (":0", ":7", "the cluster has no partition t-7"),
-        (":1", ":2", "only version 1"),
+        (":1", ":2", "Not supported version field value 2"),
         ("\"any\"]", "\"/data\"]", "names a log directory"),
         (
             "}]",

@@ -1,52 +1,38 @@
 //! Plans in the JSON format of `kafka-reassign-partitions.sh`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
-use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::super::columns::printable;
+use super::super::exception::Exception;
+use super::super::json_file::Json;
+use super::super::plan_file::{self, Plan};
 use super::model::{Change, Layout, partition_name};
+use crate::base::TopicPartition;
+use crate::config::encoding;
 use crate::os::disk::Disk;
 
 /// The size limit of a file, which suffices for a million partitions.
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
-/// The log directory that leaves the choice to the broker.
-const ANY_LOG_DIR: &str = "any";
-
 /// The content of a file.
-#[derive(Deserialize, Serialize)]
-pub(super) struct PlanFile {
-    version: Option<i32>,
-    partitions: Vec<Entry>,
-}
-
-#[derive(Deserialize, Serialize)]
-struct Entry {
-    topic: String,
-    partition: i32,
-    replicas: Vec<i32>,
-    #[serde(default)]
-    log_dirs: Vec<String>,
-}
+pub(super) struct PlanFile(Plan);
 
 /// The changes of replicas in a plan. The format has no place for elections.
 pub(super) fn format(layout: &Layout, plan: &[Change]) -> String {
     let entries = plan.iter().filter_map(|change| {
         let partition = &layout.partitions[change.partition];
-        (partition.replicas != change.replicas).then(|| Entry {
-            topic: layout.topics[partition.topic].name.clone(),
-            partition: partition.index,
-            replicas: change.replicas.clone(),
-            log_dirs: vec![ANY_LOG_DIR.to_owned(); change.replicas.len()],
+        (partition.replicas != change.replicas).then(|| {
+            let topic = layout.topics[partition.topic].name.as_str();
+            (
+                TopicPartition::new(topic, partition.index),
+                change.replicas.clone(),
+            )
         })
     });
-    let file = PlanFile {
-        version: Some(1),
-        partitions: entries.collect(),
-    };
-    serde_json::to_string(&file).expect("strings and numbers can be written") + "\n"
+    plan_file::to_json(&entries.collect()) + "\n"
 }
 
 impl PlanFile {
@@ -59,47 +45,42 @@ impl PlanFile {
     }
 
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, String> {
-        let file: Self =
-            serde_json::from_slice(bytes).map_err(|why| printable(&why.to_string()))?;
-        if let Some(version) = file.version.filter(|it| *it != 1) {
+        let document = serde_json::from_str::<Value>(&encoding::decode(bytes).text);
+        let document = document.map_err(|why| printable(&why.to_string()))?;
+        let invalid = |error: Exception| printable(error.message());
+        // Another kind of file must not pass for an empty plan.
+        Json(&document).field("partitions").map_err(invalid)?;
+        let plan = Plan::from_json(&document).map_err(invalid)?;
+        let name = |it: &TopicPartition| partition_name(&it.topic, it.partition);
+        if let Some(partition) = plan.repeated.first() {
+            return Err(format!("{} is listed twice", name(partition)));
+        }
+        if let Some(replica) = plan.directories.keys().next() {
             return Err(format!(
-                "the version is {version}, but only version 1 exists"
+                "{} names a log directory; reassign-partitions moves replicas between these",
+                name(&replica.partition)
             ));
         }
-        let mut named = BTreeSet::new();
-        for entry in &file.partitions {
-            let name = || partition_name(&entry.topic, entry.partition);
-            if !named.insert((&entry.topic, entry.partition)) {
-                return Err(format!("{} is listed twice", name()));
-            }
-            if entry.log_dirs.iter().any(|it| it != ANY_LOG_DIR) {
-                return Err(format!(
-                    "{} names a log directory; reassign-partitions moves replicas between these",
-                    name()
-                ));
-            }
-        }
-        Ok(file)
+        Ok(Self(plan))
     }
 
     pub(super) fn topics(&self) -> Vec<String> {
-        let names: BTreeSet<&String> = self.partitions.iter().map(|it| &it.topic).collect();
-        names.into_iter().cloned().collect()
+        self.0.topics().into_iter().map(str::to_owned).collect()
     }
 
     /// The entries that are not carried out yet, in the order of the partitions.
     pub(super) fn changes(&self, layout: &Layout) -> Result<Vec<Change>, String> {
         let partitions = layout.partitions.iter();
-        let keys = partitions.map(|it| (&layout.topics[it.topic].name, it.index));
+        let keys = partitions.map(|it| (&*layout.topics[it.topic].name, it.index));
         let positions: BTreeMap<_, usize> = keys.zip(0..).collect();
         let mut changes = Vec::new();
-        for entry in &self.partitions {
-            let Some(&partition) = positions.get(&(&entry.topic, entry.partition)) else {
+        for (entry, replicas) in &self.0.partitions {
+            let Some(&partition) = positions.get(&(&*entry.topic, entry.partition)) else {
                 let name = partition_name(&entry.topic, entry.partition);
                 return Err(format!("the cluster has no partition {name}"));
             };
-            if !layout.partitions[partition].is_settled_on(&entry.replicas) {
-                let replicas = entry.replicas.clone();
+            if !layout.partitions[partition].is_settled_on(replicas) {
+                let replicas = replicas.clone();
                 changes.push(Change {
                     partition,
                     replicas,

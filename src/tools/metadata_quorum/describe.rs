@@ -57,7 +57,7 @@ pub(super) async fn run(call: &Call, properties: &ClientProperties) -> Result<()
         "LastCaughtUpTimestamp",
         "Status",
     ];
-    print_tab_table(&header, quorum.replication(now_ms));
+    print_tab_table(header, quorum.replication(now_ms));
     Ok(())
 }
 
@@ -169,7 +169,7 @@ impl Quorum {
     }
 
     /// A row for each node, with ages instead of timestamps if the time is given.
-    fn replication(&self, now_ms: Option<i64>) -> Vec<Vec<String>> {
+    fn replication(&self, now_ms: Option<i64>) -> Vec<[String; 7]> {
         let time = |timestamp: i64| match now_ms.filter(|_| timestamp != NEVER) {
             // The clock of the leader may be ahead of this one.
             Some(now_ms) => format!("{} ms ago", now_ms.saturating_sub(timestamp).max(0)),
@@ -181,7 +181,7 @@ impl Quorum {
         let others = others.filter(|(replica, _)| **replica != self.leader);
         let all = [(&self.leader, "Leader")].into_iter().chain(others);
         let rows = all.map(|(replica, status)| {
-            vec![
+            [
                 replica.replica_id.0.to_string(),
                 Uuid::from(replica.replica_directory_id).to_string(),
                 replica.log_end_offset.to_string(),
@@ -229,7 +229,7 @@ mod tests {
     #[test]
     fn the_leader_comes_first_and_an_age_is_never_negative() {
         let rows = quorum([(-1, NEVER), (10, 900), (4, 700)]).replication(Some(800));
-        let shown = |row: &Vec<String>| format!("{}: {}", row[0], row[2..].join("|"));
+        let shown = |row: &[String; 7]| format!("{}: {}", row[0], row[2..].join("|"));
         assert_eq!(
             rows.iter().map(shown).collect::<Vec<_>>(),
             [

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use super::arguments::Settings;
 use super::directories;
-use super::plan::{self, Assignment, Directories, Plan};
 use super::requests::{self, MissingTopic};
 use super::throttles;
 use crate::base::TopicPartition;
@@ -13,6 +12,7 @@ use crate::tools::admin;
 use crate::tools::exception::Exception;
 use crate::tools::lists::{join, plural};
 use crate::tools::output::{print_line, print_text};
+use crate::tools::plan_file::{self, Assignment, Directories, Plan};
 
 pub(super) async fn execute(
     cluster: &mut Cluster,
@@ -33,7 +33,7 @@ pub(super) async fn execute(
     print_line(format_args!(
         "Current partition replica assignment\n\n{}\n\n\
          Save this to use as the --reassignment-json-file option during rollback",
-        plan::to_json(&current)
+        plan_file::to_json(&current)
     ));
     if settings.rate.or(settings.directory_rate).is_some() {
         print_line(

@@ -10,7 +10,6 @@ use kafka_protocol::messages::alter_replica_log_dirs_request::{
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
 
-use super::plan::{Directories, Replica};
 use crate::base::TopicPartition;
 use crate::client::{Cluster, Target};
 use crate::os::clock;
@@ -20,6 +19,7 @@ use crate::tools::exception::Exception;
 use crate::tools::lists::{by_topic, join, plural};
 use crate::tools::names::{string, topic_name};
 use crate::tools::output::print_line;
+use crate::tools::plan_file::{Directories, Replica};
 
 /// The time between requests while a broker has not created a replica yet.
 const BACKOFF: Duration = Duration::from_millis(100);

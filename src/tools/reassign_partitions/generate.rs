@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 
 use super::arguments::{BROKER_LIST, IGNORE_RACKS, TOPICS_FILE};
-use super::plan::{self, Assignment};
 use super::requests::{self, MissingTopic};
 use crate::base::{NodeId, TopicPartition};
 use crate::client::Cluster;
@@ -16,6 +15,7 @@ use crate::tools::exception::Exception;
 use crate::tools::lists::{by_topic, duplicates, join};
 use crate::tools::options::Options;
 use crate::tools::output::print_line;
+use crate::tools::plan_file::{self, Assignment};
 use crate::tools::{admin, json_file};
 
 pub(super) struct Request {
@@ -35,7 +35,7 @@ impl Request {
         let document = json_file::read(file)?
             .map_err(|why| json_file::syntax_error(&why, "The input string is not a valid JSON"))?;
         let mut topics = Vec::new();
-        for entry in plan::entries(&document, "topics")? {
+        for entry in plan_file::entries(&document, "topics")? {
             topics.push(entry.field("topic")?.string()?.to_owned());
         }
         refuse_duplicates("List of topics to reassign", &topics)?;
@@ -88,8 +88,8 @@ pub(super) async fn run(cluster: &mut Cluster, request: &Request) -> Result<(), 
     print_line(format_args!(
         "Current partition replica assignment\n{}\n\n\
          Proposed partition reassignment configuration\n{}",
-        plan::to_json(&current),
-        plan::to_json(&proposed)
+        plan_file::to_json(&current),
+        plan_file::to_json(&proposed)
     ));
     Ok(())
 }

@@ -2,7 +2,6 @@
 //! `kafka-reassign-partitions.sh`.
 //!
 //! - `arguments`: the options, and which of them each action takes.
-//! - `plan`: Kafka's JSON file with the replicas of partitions.
 //! - `generate`: proposes a plan.
 //! - `actions`: executes, verifies, cancels and lists.
 //! - `requests`: the replicas of partitions and their reassignments.
@@ -13,9 +12,6 @@ mod actions;
 mod arguments;
 mod directories;
 mod generate;
-mod plan;
-#[cfg(test)]
-mod plan_test;
 mod requests;
 mod throttles;
 
@@ -23,11 +19,11 @@ use std::process::ExitCode;
 
 use self::arguments::Action;
 use self::generate::Request;
-use self::plan::Plan;
 use super::admin;
 use super::exception::Exception;
 use super::options::Options;
 use super::output::print_line;
+use super::plan_file::Plan;
 use super::session::{Bootstrap, COMMAND_CONFIG, ClientProperties};
 use super::tool::Tool;
 

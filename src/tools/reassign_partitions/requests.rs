@@ -3,20 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kafka_protocol::messages::alter_partition_reassignments_request::{
-    ReassignablePartition, ReassignableTopic,
-};
-use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest,
-};
+use kafka_protocol::messages::{BrokerId, ListPartitionReassignmentsRequest};
 
-use super::plan::Assignment;
 use crate::base::TopicPartition;
 use crate::client::Cluster;
 use crate::protocol::error::ErrorCode;
 use crate::tools::admin::{self, request_error};
 use crate::tools::exception::Exception;
-use crate::tools::names::topic_name;
+use crate::tools::moves::reassignment_request;
+use crate::tools::plan_file::Assignment;
 
 /// A reassignment in progress.
 #[derive(Debug)]
@@ -98,22 +93,12 @@ pub(super) async fn alter(
     targets: &[(&TopicPartition, Option<&[i32]>)],
     may_change_factor: bool,
 ) -> BTreeMap<TopicPartition, Exception> {
-    let topics = targets.chunk_by(|(a, _), (b, _)| a.topic == b.topic);
-    let topics = topics.map(|targets| {
-        let partitions = targets.iter().map(|(partition, replicas)| {
-            let replicas = replicas.map(|ids| ids.iter().copied().map(BrokerId).collect());
-            ReassignablePartition::default()
-                .with_partition_index(partition.partition)
-                .with_replicas(replicas)
-        });
-        ReassignableTopic::default()
-            .with_name(topic_name(&targets[0].0.topic))
-            .with_partitions(partitions.collect())
-    });
-    let request = AlterPartitionReassignmentsRequest::default()
+    let entries = targets
+        .iter()
+        .map(|(it, replicas)| (&*it.topic, it.partition, *replicas));
+    let request = reassignment_request(entries)
         .with_timeout_ms(admin::timeout_ms(cluster))
-        .with_allow_replication_factor_change(may_change_factor)
-        .with_topics(topics.collect());
+        .with_allow_replication_factor_change(may_change_factor);
     let response = admin::call_controller(cluster, &request, |it| it.error_code).await;
     let response = response.map_err(Exception::from).and_then(|response| {
         Exception::check(response.error_code, response.error_message.as_deref()).map(|()| response)

@@ -1,33 +1,20 @@
-//! Sets and removes the options that limit the rate of moves (IncrementalAlterConfigs). A broker has
-//! the rates, and a topic lists the replicas to which they apply (KIP-73).
+//! Sets and removes the options that limit the rate of moves (IncrementalAlterConfigs).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kafka_protocol::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig,
-};
+use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
 use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 
-use super::plan::Assignment;
 use super::requests::Reassignments;
 use crate::base::TopicPartition;
 use crate::client::{Cluster, EndpointType, Target};
 use crate::tools::admin::{self, request_error};
 use crate::tools::exception::Exception;
 use crate::tools::lists::join;
-use crate::tools::names::string;
+use crate::tools::moves::{BROKER, LISTS, RATES, TOPIC, option_changes};
+use crate::tools::plan_file::Assignment;
 
-const LEADER_RATE: &str = "leader.replication.throttled.rate";
-const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
 const DIRECTORY_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
-const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
-const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
-
-/// The types of resources and the operations in the protocol.
-const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
-const SET: i8 = 0;
-const DELETE: i8 = 1;
 
 /// The brokers that have a partition, any of which may send it, and those that receive it.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -86,18 +73,15 @@ pub(super) async fn limit_moves(
     rate: u64,
 ) -> Result<(), Exception> {
     let topics = replica_lists(moves).into_iter();
-    let topics = topics.map(|(topic, [leaders, followers])| {
-        let options = [
-            (LEADER_REPLICAS, Some(&*leaders)),
-            (FOLLOWER_REPLICAS, Some(&*followers)),
-        ];
-        resource(TOPIC, topic, &options)
+    let topics = topics.map(|(topic, lists)| {
+        let values = lists.iter().map(|list| Some(list.as_str()));
+        option_changes(TOPIC, topic, LISTS.into_iter().zip(values))
     });
     alter(cluster, Target::Controller, topics.collect()).await?;
     let brokers = moves.values();
     let brokers = brokers.flat_map(|one| one.sources.union(&one.destinations));
     let rate = rate.to_string();
-    let options = [LEADER_RATE, FOLLOWER_RATE].map(|name| (name, Some(&*rate)));
+    let options = RATES.map(|name| (name, Some(&*rate)));
     alter_brokers(cluster, &brokers.copied().collect(), &options).await
 }
 
@@ -115,7 +99,7 @@ pub(super) async fn clear_brokers(
     cluster: &mut Cluster,
     brokers: &BTreeSet<i32>,
 ) -> Result<(), Exception> {
-    let options = [LEADER_RATE, FOLLOWER_RATE, DIRECTORY_RATE].map(|name| (name, None));
+    let options = [RATES[0], RATES[1], DIRECTORY_RATE].map(|name| (name, None));
     alter_brokers(cluster, brokers, &options).await
 }
 
@@ -123,23 +107,11 @@ pub(super) async fn clear_topics(
     cluster: &mut Cluster,
     topics: &BTreeSet<&str>,
 ) -> Result<(), Exception> {
-    let options = [LEADER_REPLICAS, FOLLOWER_REPLICAS].map(|name| (name, None));
-    let topics = topics.iter().map(|topic| resource(TOPIC, topic, &options));
+    let options = LISTS.map(|name| (name, None));
+    let topics = topics
+        .iter()
+        .map(|topic| option_changes(TOPIC, topic, options));
     alter(cluster, Target::Controller, topics.collect()).await
-}
-
-/// An option without a value is removed.
-fn resource(kind: i8, name: &str, options: &[(&str, Option<&str>)]) -> AlterConfigsResource {
-    let options = options.iter().map(|(name, value)| {
-        AlterableConfig::default()
-            .with_name(string(name))
-            .with_config_operation(if value.is_some() { SET } else { DELETE })
-            .with_value(value.map(string))
-    });
-    AlterConfigsResource::default()
-        .with_resource_type(kind)
-        .with_resource_name(string(name))
-        .with_configs(options.collect())
 }
 
 /// Changes all brokers that can be changed, and returns the first error.
@@ -155,7 +127,11 @@ async fn alter_brokers(
             EndpointType::Broker => Target::Broker(*id),
             EndpointType::Controller => Target::Controller,
         };
-        let resources = vec![resource(BROKER, &id.to_string(), options)];
+        let resources = vec![option_changes(
+            BROKER,
+            &id.to_string(),
+            options.iter().copied(),
+        )];
         outcome = outcome.and(alter(cluster, target, resources).await);
     }
     outcome

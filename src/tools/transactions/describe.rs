@@ -5,9 +5,10 @@ use kafka_protocol::messages::ListTransactionsRequest;
 use super::arguments::{connect, partition};
 use super::coordinators;
 use super::partitions::describe_producers;
-use super::report::{failed, number_or_none, print_table};
+use super::report::{failed, number_or_none};
 use crate::os::clock;
 use crate::tools::names::string;
+use crate::tools::output::print_tab_table;
 use crate::tools::subcommands::Call;
 
 pub(super) async fn list(call: &Call) -> Result<(), String> {
@@ -27,7 +28,7 @@ pub(super) async fn list(call: &Call) -> Result<(), String> {
             transaction.transaction_state.to_string(),
         ]
     });
-    print_table(
+    print_tab_table(
         [
             "TransactionalId",
             "Coordinator",
@@ -81,7 +82,7 @@ pub(super) async fn transaction(call: &Call) -> Result<(), String> {
         ("TopicPartitions", partitions.collect::<Vec<_>>().join(",")),
     ];
     let titles = columns.each_ref().map(|(title, _)| *title);
-    print_table(titles, [columns.map(|(_, cell)| cell)]);
+    print_tab_table(titles, [columns.map(|(_, cell)| cell)]);
     Ok(())
 }
 
@@ -111,6 +112,6 @@ pub(super) async fn producers(call: &Call) -> Result<(), String> {
         "LastTimestamp",
         "CurrentTransactionStartOffset",
     ];
-    print_table(titles, rows);
+    print_tab_table(titles, rows);
     Ok(())
 }

@@ -8,12 +8,13 @@ use kafka_protocol::messages::{ListTransactionsRequest, ProducerId};
 use super::arguments::connect;
 use super::coordinators;
 use super::partitions::describe_producers;
-use super::report::{failed, print_table};
+use super::report::failed;
 use crate::client::Cluster;
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
 use crate::tools::exception::Exception;
 use crate::tools::leaders::Partition;
+use crate::tools::output::print_tab_table;
 use crate::tools::subcommands::Call;
 
 const DEFAULT_TIMEOUT_MINUTES: i64 = 15;
@@ -149,5 +150,5 @@ fn print(hanging: Vec<(Partition, ProducerState)>) {
         "LastTimestamp",
         "Duration(min)",
     ];
-    print_table(titles, rows);
+    print_tab_table(titles, rows);
 }

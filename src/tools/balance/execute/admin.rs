@@ -3,22 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use kafka_protocol::messages::alter_partition_reassignments_request::{
-    ReassignablePartition, ReassignableTopic,
-};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
-use kafka_protocol::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig,
-};
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, BrokerId, DescribeConfigsRequest, DescribeLogDirsRequest,
-    ElectLeadersRequest, IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest,
+    BrokerId, DescribeConfigsRequest, DescribeLogDirsRequest, ElectLeadersRequest,
+    IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest,
 };
 use kafka_protocol::protocol::Request;
 
 use super::super::super::columns::printable;
+use super::super::super::moves::{BROKER, TOPIC, option_changes, reassignment_request};
 use super::super::super::names::{string, topic_name};
 use super::super::model::partition_name;
 use super::task::{Key, Seen};
@@ -42,10 +37,6 @@ const OUTDATED: [ErrorCode; 4] = [
     ErrorCode::ElectionNotNeeded,
     ErrorCode::PreferredLeaderNotAvailable,
 ];
-
-/// The operations of IncrementalAlterConfigs.
-const SET: i8 = 0;
-const DELETE: i8 = 1;
 
 /// Why a request has failed, as printable text.
 #[derive(Debug)]
@@ -85,8 +76,8 @@ impl Owner {
     /// The target of a request, the type of the resource, and the source of its own values.
     fn codes(self) -> (Target, i8, i8) {
         match self {
-            Self::Topics => (Target::Any, 2, 1),
-            Self::Broker(id) => (Target::Broker(id), 4, 2),
+            Self::Topics => (Target::Any, TOPIC, 1),
+            Self::Broker(id) => (Target::Broker(id), BROKER, 2),
         }
     }
 }
@@ -201,17 +192,8 @@ impl Admin {
         &mut self,
         targets: &[(&Key, Option<&[i32]>)],
     ) -> Result<(), Failure> {
-        let partitions = targets.iter().map(|(key, replicas)| {
-            let replicas = replicas.map(|ids| ids.iter().copied().map(BrokerId).collect());
-            let partition = ReassignablePartition::default().with_partition_index(key.1);
-            (*key, partition.with_replicas(replicas))
-        });
-        let topics = by_topic(partitions).into_iter().map(|(name, partitions)| {
-            ReassignableTopic::default()
-                .with_name(topic_name(name))
-                .with_partitions(partitions)
-        });
-        let request = AlterPartitionReassignmentsRequest::default().with_topics(topics.collect());
+        let entries = targets.iter().map(|(key, ids)| (&*key.0, key.1, *ids));
+        let request = reassignment_request(entries);
         if request.topics.is_empty() {
             return Ok(());
         }
@@ -298,16 +280,10 @@ impl Admin {
         let (target, resource_type, _) = owner.codes();
         let resources = resources.iter().filter(|(_, options)| !options.is_empty());
         let resources = resources.map(|(resource, options)| {
-            let options = options.iter().map(|(name, value)| {
-                AlterableConfig::default()
-                    .with_name(string(name))
-                    .with_config_operation(if value.is_some() { SET } else { DELETE })
-                    .with_value(value.as_deref().map(string))
-            });
-            AlterConfigsResource::default()
-                .with_resource_type(resource_type)
-                .with_resource_name(string(resource))
-                .with_configs(options.collect())
+            let options = options
+                .iter()
+                .map(|(name, value)| (*name, value.as_deref()));
+            option_changes(resource_type, resource, options)
         });
         let request = IncrementalAlterConfigsRequest::default().with_resources(resources.collect());
         if request.resources.is_empty() {

@@ -6,19 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::super::super::moves::{LISTS, RATES};
 use super::super::super::units::short_bytes;
 use super::admin::{Admin, Failure, Owner};
 use super::task::{Key, Task};
-
-/// The options of a broker and of a topic, each for leaders and then for followers.
-const RATES: [&str; 2] = [
-    "leader.replication.throttled.rate",
-    "follower.replication.throttled.rate",
-];
-const LISTS: [&str; 2] = [
-    "leader.replication.throttled.replicas",
-    "follower.replication.throttled.replicas",
-];
 
 /// The partitions and brokers that this command has in the two lists of a topic.
 type Lists = [BTreeSet<(i32, i32)>; 2];

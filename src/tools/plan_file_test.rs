@@ -1,6 +1,6 @@
 use serde_json::Value;
 
-use super::plan::{Assignment, Plan, to_json};
+use super::plan_file::{Assignment, Plan, to_json};
 use crate::base::TopicPartition;
 use crate::os::random::TestRng;
 

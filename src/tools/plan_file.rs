@@ -5,10 +5,10 @@ use std::fmt;
 
 use serde_json::Value;
 
+use super::exception::Exception;
+use super::json_file::{self, Json};
+use super::lists::{duplicates, join};
 use crate::base::TopicPartition;
-use crate::tools::exception::Exception;
-use crate::tools::json_file::{self, Json};
-use crate::tools::lists::{duplicates, join};
 
 /// The log directory that leaves the choice to the broker.
 const ANY_DIRECTORY: &str = "any";
@@ -37,7 +37,7 @@ pub(super) struct Plan {
     /// Only the replicas for which the file names a directory.
     pub(super) directories: Directories,
     /// The partitions that the file lists more than once. The last entry of each counts.
-    repeated: BTreeSet<TopicPartition>,
+    pub(super) repeated: BTreeSet<TopicPartition>,
 }
 
 impl Plan {
@@ -114,11 +114,7 @@ impl Plan {
 
 /// The entries of a file in version 1, which is the default. A file without the list has none.
 pub(super) fn entries<'a>(document: &'a Value, list: &str) -> Result<Vec<Json<'a>>, Exception> {
-    let version = Json(document).optional("version")?.map(Json::integer);
-    if let Some(version) = version.transpose()?.filter(|version| *version != 1) {
-        let message = format!("Not supported version field value {version}");
-        return Err(Exception::operation_failed(message));
-    }
+    Json(document).check_version()?;
     match Json(document).optional(list)? {
         Some(list) => Ok(list.elements()?.collect()),
         None => Ok(Vec::new()),
