@@ -123,6 +123,16 @@ impl Rate {
         self.limit.time_for(self.total())
     }
 
+    /// The mean of the amounts in the window, over at least one sample (SimpleRate).
+    pub(crate) fn per_second(&mut self, now: Instant) -> f64 {
+        self.move_window(now);
+        let Some((began, _)) = self.samples.front() else {
+            return 0.0;
+        };
+        let time = now.duration_since(*began).max(self.limit.window.sample);
+        self.samples.iter().map(|(_, sum)| sum).sum::<f64>() / time.as_secs_f64()
+    }
+
     fn total(&self) -> f64 {
         self.debt + self.samples.iter().map(|(_, sum)| sum).sum::<f64>()
     }

@@ -107,7 +107,6 @@ pub(crate) enum Flag {
     Assertions,
     Share,
     Streams,
-    Throttles,
     Tiered,
 }
 
@@ -121,7 +120,6 @@ impl Flag {
             Self::Assertions => Some("this release does not request tokens with JWT assertions"),
             Self::Share => Some("this release does not support share groups"),
             Self::Streams => Some("this release does not support streams groups"),
-            Self::Throttles => Some("this release does not throttle replication"),
             Self::Tiered => Some("this release does not support tiered storage"),
         }
     }

@@ -20,12 +20,25 @@ pub(crate) struct EffectiveOptions {
 }
 
 impl EffectiveOptions {
-    /// The number of bytes per second at which replicas may move between log directories. The value
-    /// for this broker takes precedence over the one for all brokers.
+    /// The number of bytes per second at which replicas may move between log directories.
     pub(crate) fn replica_move_bytes_per_second(&self) -> i64 {
-        const NAME: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
+        self.rate("replica.alter.log.dirs.io.max.bytes.per.second")
+    }
+
+    /// The number of bytes per second that this broker may send for throttled replicas.
+    pub(crate) fn leader_bytes_per_second(&self) -> i64 {
+        self.rate("leader.replication.throttled.rate")
+    }
+
+    /// The number of bytes per second that this broker may fetch for throttled replicas.
+    pub(crate) fn follower_bytes_per_second(&self) -> i64 {
+        self.rate("follower.replication.throttled.rate")
+    }
+
+    /// The value for this broker takes precedence over the one for all brokers.
+    fn rate(&self, name: &str) -> i64 {
         let ConfigLayers { node, cluster, .. } = &self.layers;
-        let set = node.get(NAME).or_else(|| cluster.get(NAME));
+        let set = node.get(name).or_else(|| cluster.get(name));
         set.and_then(|text| text.trim().parse().ok())
             .unwrap_or(i64::MAX)
     }

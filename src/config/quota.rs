@@ -33,10 +33,10 @@ config_keys! {
 
     /// The number of bytes a second that leaders on this broker send for throttled replicas.
     "leader.replication.throttled.rate": i64 =
-        "9223372036854775807", AtLeast(0), ClusterWide, Throttles;
+        "9223372036854775807", AtLeast(0), ClusterWide;
     /// The number of bytes a second that followers on this broker copy for throttled replicas.
     "follower.replication.throttled.rate": i64 =
-        "9223372036854775807", AtLeast(0), ClusterWide, Throttles;
+        "9223372036854775807", AtLeast(0), ClusterWide;
     /// The number of bytes a second at which replicas move between the directories of this broker.
     "replica.alter.log.dirs.io.max.bytes.per.second": i64 =
         "9223372036854775807", AtLeast(0), ClusterWide;

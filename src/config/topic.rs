@@ -44,17 +44,19 @@ config_keys! {
     /// The log is synced to the disk when a record has waited for this long.
     "flush.ms" flush_ms: i64 = "9223372036854775807", AtLeast(0), Dynamic
         from ["log.flush.interval.ms", "log.flush.scheduler.interval.ms"];
-    /// The replicas whose followers are throttled, each as `partition:broker`, or `*` for all.
-    "follower.replication.throttled.replicas": Vec<String> =
-        "", ThrottledReplicas, Dynamic, Throttles;
+    /// The replicas that are throttled as followers, each as `partition:broker`, or `*` for all.
+    "follower.replication.throttled.replicas"
+        follower_replication_throttled_replicas: Vec<String> =
+        "", ThrottledReplicas, Dynamic;
     /// The number of bytes of records between two entries of an offset index.
     "index.interval.bytes" index_interval_bytes: i32 = "4096", AtLeast(0), Dynamic
         from ["log.index.interval.bytes"];
     /// The segment size in tests, which may be smaller than `segment.bytes` allows.
     "internal.segment.bytes" internal_segment_bytes: Option<i32> = Null, Any, Dynamic, Internal;
-    /// The replicas whose leaders are throttled, each as `partition:broker`, or `*` for all.
-    "leader.replication.throttled.replicas": Vec<String> =
-        "", ThrottledReplicas, Dynamic, Throttles;
+    /// The replicas that are throttled as leaders, each as `partition:broker`, or `*` for all.
+    "leader.replication.throttled.replicas"
+        leader_replication_throttled_replicas: Vec<String> =
+        "", ThrottledReplicas, Dynamic;
     /// The size of a tiered log on the local disk; -2 for its whole size.
     "local.retention.bytes" local_retention_bytes: i64 = "-2", AtLeast(-2), Dynamic
         from ["log.local.retention.bytes"], Tiered;

@@ -139,7 +139,9 @@ fn are_throttled_replicas(items: &[String]) -> bool {
         item.split_once(':')
             .is_some_and(|(partition, broker)| number(partition) && number(broker))
     };
-    matches!(items, [one] if one == "*") || items.iter().all(pair)
+    // Kafka accepts empty entries, such as the one after a trailing comma.
+    let entries: Vec<_> = items.iter().filter(|item| !item.is_empty()).collect();
+    matches!(entries[..], [one] if one == "*") || entries.into_iter().all(pair)
 }
 
 fn is_offset_reset(text: &str) -> bool {
@@ -261,6 +263,7 @@ mod tests {
         };
         assert_eq!(check("*"), Ok(()));
         assert_eq!(check("1:2, 3:4"), Ok(()));
+        assert_eq!(check("1:2,,3:4,"), Ok(()));
         assert_eq!(check(""), Ok(()));
         assert!(
             check("*,1:2")

@@ -516,13 +516,15 @@ impl LogReader {
         offset: i64,
         slice: &LogSlice,
     ) -> Result<Vec<AbortedTxn>, Fault> {
-        let end_offset =
-            self.with_current_segments(|segments| self.end_offset_of(segments, slice))?;
         let from = offset.max(slice.segment_base_offset);
-        self.aborted_transactions_between(from, end_offset)
+        self.aborted_transactions_between(from, self.offset_after(slice)?)
     }
 
-    /// An offset at or shortly after the end of the records in `slice`.
+    /// An offset at or shortly after the end of the records in `slice`. May block on the disk.
+    pub(crate) fn offset_after(&self, slice: &LogSlice) -> Result<i64, Fault> {
+        self.with_current_segments(|segments| self.end_offset_of(segments, slice))
+    }
+
     fn end_offset_of(&self, segments: &[Arc<Segment>], slice: &LogSlice) -> Result<i64, Fault> {
         let at = floor_segment(segments, slice.segment_base_offset).unwrap_or(0);
         let Some(segment) = segments.get(at).filter(|one| one.id == slice.segment_id) else {

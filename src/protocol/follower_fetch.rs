@@ -41,6 +41,8 @@ pub(crate) struct FollowerPosition {
     pub(crate) log_end_offset: i64,
     /// The leader epoch of the last record.
     pub(crate) last_epoch: Option<LeaderEpoch>,
+    /// The most bytes that the follower's quota allows for this partition.
+    pub(crate) bytes_max: i32,
 }
 
 /// The leader's response for one partition.
@@ -156,7 +158,7 @@ fn add_partition(
         .with_fetch_offset(position.log_end_offset)
         .with_last_fetched_epoch(position.last_epoch.map_or(-1, |epoch| epoch.0))
         .with_log_start_offset(position.log_start_offset)
-        .with_partition_max_bytes(settings.partition_bytes_max);
+        .with_partition_max_bytes(settings.partition_bytes_max.min(position.bytes_max));
     let (topics, id) = (&mut request.topics, topic.0.into());
     match topics.last_mut().filter(|last| last.topic_id == id) {
         Some(last) => last.partitions.push(partition),
@@ -252,6 +254,7 @@ mod tests {
                 log_start_offset: 0,
                 log_end_offset: *end,
                 last_epoch: None,
+                bytes_max: i32::MAX,
             };
             ((TopicId(Uuid::ONE), *index), position)
         });

@@ -13,6 +13,7 @@ use super::fault::PartitionFault;
 use super::partition::Partition;
 use super::partition::config::duration_from_ms;
 use super::partition::replica_move::MoveQueue;
+use super::quota::{ReplicationQuota, Side};
 use super::traffic::{DepartedTraffic, TrafficCounts};
 use crate::base::{FastMap, LeaderEpoch, NodeId, TopicId, TopicPartition};
 use crate::config::options::Options;
@@ -65,6 +66,8 @@ pub(crate) struct ReplicaManager {
     /// Changes whenever a log directory fails.
     pub(super) dir_failures: watch::Sender<()>,
     pub(super) isr_changes: IsrChangeCounts,
+    pub(crate) leader_quota: ReplicationQuota,
+    pub(super) follower_quota: ReplicationQuota,
     /// This lock is taken before that of `partitions`, and held while a partition is removed there.
     pub(super) departed_traffic: Mutex<DepartedTraffic>,
 }
@@ -74,6 +77,8 @@ impl ReplicaManager {
     pub(crate) fn new(node: NodeId, options: Arc<Options>, dirs: LogDirs) -> Self {
         Self {
             node,
+            leader_quota: ReplicationQuota::new(Side::Leader, options.clone()),
+            follower_quota: ReplicationQuota::new(Side::Follower, options.clone()),
             options,
             dirs,
             partitions: RwLock::default(),

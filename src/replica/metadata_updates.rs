@@ -1,6 +1,7 @@
 //! Applies metadata changes to the replicas of this node: creates, configures and removes
 //! partitions, and updates their leader and ISR.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -79,15 +80,21 @@ impl ReplicaManager {
         }
         let is_broker = |resource: &Resource| resource.kind == ResourceType::Broker;
         let affects_all = changes.configs.iter().any(is_broker);
+        self.leader_quota.apply_options(clock::now());
+        self.follower_quota.apply_options(clock::now());
+        // The lists of throttled replicas grow with a topic, so each is parsed once.
+        let mut configs = HashMap::new();
         for partition in self.partitions() {
             let name = &*partition.name.topic;
             if !affects_all && !changes.configs.contains(&Resource::topic(name)) {
                 continue;
             }
-            let PartitionConfig { log, isr_limits } =
-                config::partition_config(&self.options, image, name);
-            partition.with_log(|open| open.set_config(log));
-            partition.handle_event(|it, end| it.apply_limits(isr_limits, end));
+            let config = configs
+                .entry(partition.topic_id)
+                .or_insert_with(|| config::partition_config(&self.options, image, name));
+            partition.with_log(|open| open.set_config(config.log.clone()));
+            partition.handle_event(|it, end| it.apply_limits(config.isr_limits, end));
+            partition.apply_throttles(config, self.node);
             partition.requeue_for_cleanup();
             partition.reschedule_producer_expiry();
         }
@@ -131,6 +138,7 @@ impl ReplicaManager {
                 None => return,
             },
         };
+        partition.apply_throttles(&topic_config, self.node);
         let role = LeaderAndIsr::from_registration(registration, topic_config.isr_limits);
         debug!(partition = %partition.name, leader = role.leader.0, epoch = role.leader_epoch.0, "applying leader and ISR");
         if let Err(fault) = partition.set_leader_and_isr(role, &image.brokers) {

@@ -12,6 +12,7 @@
 //! - `changed_partitions`: the partitions that the next round of periodic work visits.
 //! - `cleaner_stats`: the statistics of compaction.
 //! - `traffic`: counts the writes and reads of partitions.
+//! - `quota`: limits the bytes per second of throttled replication.
 //! - `throttler`: limits the bytes per second of compaction and of moves.
 //! - `fault`: why an operation failed.
 
@@ -24,6 +25,7 @@ pub(crate) mod fault;
 pub(crate) mod manager;
 mod metadata_updates;
 pub(crate) mod partition;
+pub(crate) mod quota;
 pub(crate) mod replication;
 mod throttler;
 pub(crate) mod traffic;

@@ -164,9 +164,10 @@ macro_rules! log_keys {
     "num.replica.alter.log.dirs.threads"
         num_replica_alter_log_dirs_threads: Option<i32> = Null, Any, ReadOnly;
     /// The number of time windows over which throttled replication is measured.
-    "replication.quota.window.num": i32 = "11", AtLeast(1), ReadOnly, Throttles;
+    "replication.quota.window.num" replication_quota_window_num: i32 = "11", AtLeast(1), ReadOnly;
     /// The length of each time window for throttled replication.
-    "replication.quota.window.size.seconds": i32 = "1", AtLeast(1), ReadOnly, Throttles;
+    "replication.quota.window.size.seconds"
+        replication_quota_window_size_seconds: i32 = "1", AtLeast(1), ReadOnly;
     /// The number of time windows over which moves between directories are measured.
     "alter.log.dirs.replication.quota.window.num": i32 = "11", AtLeast(1), ReadOnly, Inert;
     /// The length of each time window for moves between directories.

@@ -146,6 +146,8 @@ fn collect_replication(out: &mut Exposition, stats: &ReplicationStats) {
     out.set(Metric::AtMinIsr, stats.at_min_isr);
     out.set(Metric::UnderMinIsr, stats.under_min_isr);
     out.set(Metric::Reassigning, stats.reassigning);
+    out.set(Metric::ThrottledLeaderRate, stats.throttled_leader_rate);
+    out.set(Metric::ThrottledFollowerRate, stats.throttled_follower_rate);
     out.set(Metric::IsrExpansions, stats.isr_expansions);
     out.set(Metric::IsrShrinks, stats.isr_shrinks);
     out.set(Metric::FailedIsrUpdates, stats.failed_isr_updates);

@@ -197,6 +197,10 @@ metrics! {
         UnderMinIsr: Gauge "kafka_server_replicamanager_underminisrpartitioncount";
         /// Led partitions that are being reassigned.
         Reassigning: Gauge "kafka_server_replicamanager_reassigningpartitions";
+        /// Bytes a second that count for `leader.replication.throttled.rate`.
+        ThrottledLeaderRate: Gauge "kafka_server_leaderreplication_byte_rate";
+        /// Bytes a second that count for `follower.replication.throttled.rate`.
+        ThrottledFollowerRate: Gauge "kafka_server_followerreplication_byte_rate";
         /// Additions to an ISR that this node has requested.
         IsrExpansions: Counter "kafka_server_replicamanager_isrexpands_total";
         /// Removals of lagging followers that it has requested.

@@ -12,6 +12,7 @@ use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::Resource;
 use crate::protocol::records::batch;
 use crate::protocol::records::compress::{Codec, Compression};
+use crate::replica::quota::lists::ThrottledReplicas;
 
 /// Minimum decompressed size of a batch that is always allowed. Larger ones are allowed if
 /// `socket.request.max.bytes` allows larger requests.
@@ -86,6 +87,8 @@ fn topic_compression(topic: &TopicConfig) -> Option<Compression> {
 pub(crate) struct PartitionConfig {
     pub(crate) log: Arc<LogConfig>,
     pub(crate) isr_limits: IsrLimits,
+    pub(super) throttled_leaders: ThrottledReplicas,
+    pub(super) throttled_followers: ThrottledReplicas,
 }
 
 /// Computes the configuration of a topic's partitions. The topic's own settings come from `image`.
@@ -120,5 +123,9 @@ fn read_partition_config(
             min_in_sync: usize::try_from(topic.min_insync_replicas).unwrap_or(1),
             lag_max: duration_from_ms(current.config.replica_lag_time_max_ms),
         },
+        throttled_leaders: ThrottledReplicas::parse(&topic.leader_replication_throttled_replicas),
+        throttled_followers: ThrottledReplicas::parse(
+            &topic.follower_replication_throttled_replicas,
+        ),
     })
 }

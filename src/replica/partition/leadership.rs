@@ -175,6 +175,14 @@ impl Leadership {
         self.truncations
     }
 
+    /// Whether the high watermark waits for a follower.
+    pub(super) fn commits_wait_for(&self, id: NodeId) -> bool {
+        self.leading().is_some_and(|leading| {
+            let follower = leading.follower(id);
+            follower.is_some_and(|it| leading.waits_for(it, &self.state))
+        })
+    }
+
     fn leading(&self) -> Option<&Leading> {
         match &self.role {
             Role::Leading(leading) => Some(leading),
@@ -429,8 +437,7 @@ impl Leadership {
         };
         let mut committed = end.visible_offset;
         for it in &leading.followers {
-            // A candidate would never reach a high watermark that does not wait for it.
-            if self.state.isr.contains(&it.id) || leading.proposes(it.id) || it.is_isr_candidate() {
+            if leading.waits_for(it, &self.state) {
                 committed = committed.min(it.log_end_offset);
             }
         }
@@ -457,6 +464,13 @@ impl Leading {
 
     fn follower(&self, id: NodeId) -> Option<&FollowerProgress> {
         self.followers.iter().find(|it| it.id == id)
+    }
+
+    /// A candidate counts too: it would never reach a high watermark that does not wait for it.
+    fn waits_for(&self, follower: &FollowerProgress, state: &LeaderAndIsr) -> bool {
+        state.isr.contains(&follower.id)
+            || self.proposes(follower.id)
+            || follower.is_isr_candidate()
     }
 
     fn proposes(&self, id: NodeId) -> bool {

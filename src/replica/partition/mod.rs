@@ -13,6 +13,7 @@
 //! - `commit`: waits until records are committed.
 //! - `durability`: flushes that produce responses wait for.
 //! - `scheduling`: queues the partition for background tasks.
+//! - `throttling`: whether replication quotas apply, and reads under them.
 //! - `verify`: guards the first write of a transaction.
 //! - `compaction_lock`: keeps compaction and truncation apart.
 //! - `replica_move`: the state of a move to another log directory.
@@ -34,6 +35,7 @@ mod partition;
 pub(super) mod replica_move;
 mod scheduling;
 mod selector;
+mod throttling;
 mod verify;
 pub(crate) mod wait_list;
 mod withdrawal;

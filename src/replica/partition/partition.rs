@@ -145,6 +145,8 @@ pub(crate) struct Partition {
     pub(in crate::replica) compaction: CompactionLock,
     pub(in crate::replica) withdrawal: Mutex<Withdrawal>,
     pub(crate) traffic: TrafficCounters,
+    /// Whether the replica is throttled as a leader, and as a follower.
+    pub(super) is_throttled: [AtomicBool; 2],
 }
 
 impl Partition {
@@ -186,6 +188,7 @@ impl Partition {
             compaction: CompactionLock::default(),
             withdrawal: Mutex::default(),
             traffic: TrafficCounters::default(),
+            is_throttled: Default::default(),
         }
     }
 

@@ -31,6 +31,11 @@ impl FetchState {
         Self::Probing(BACKOFF)
     }
 
+    /// Whether a failure keeps the partition out of requests.
+    pub(super) fn is_delayed(&self, now: Instant) -> bool {
+        matches!(*self, Self::Delayed { until, .. } if now < until)
+    }
+
     /// Returns whether the partition is part of the next request, and reduces the time for which
     /// that request may wait.
     pub(super) fn join_request(&mut self, wait_max: &mut Duration, now: Instant) -> bool {
@@ -150,6 +155,7 @@ mod tests {
             log_start_offset: 0,
             log_end_offset,
             last_epoch,
+            bytes_max: i32::MAX,
         }
     }
 

@@ -2,8 +2,9 @@
 //! (ReplicaFetcherThread).
 //!
 //! A leader holds a fetch until it has records. If a partition is added meanwhile, the fetcher
-//! abandons the request and its connection, because producers of that partition are waiting. Only
-//! waits for the leader are cancelled, never an operation on a log.
+//! abandons the request and its connection, because producers of that partition are waiting. The
+//! same happens if the throttle changes for which the request omits a partition. Only waits for the
+//! leader are cancelled, never an operation on a log.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -19,6 +20,7 @@ use tracing::{debug, warn};
 use super::config::FetcherConfig;
 use super::fetch_state::{BACKOFF, FetchState, Truncation, has_become_lasting};
 use super::follower_append::run_blocking;
+use super::follower_throttle::{self, Admission, FollowerThrottle, Place};
 use crate::base::{Backoff, LeaderEpoch, NodeId};
 use crate::client::{Connection, NodeConnector};
 use crate::metadata::version::MetadataVersion;
@@ -29,6 +31,7 @@ use crate::replica::changed_partitions::PartitionKey;
 use crate::replica::fault::FollowerFault;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
+use crate::replica::quota::{Grant, Peer, Side, Transfer};
 
 /// How long a new partition waits for the current response. A busy leader responds in this time,
 /// which saves a new connection.
@@ -78,6 +81,8 @@ pub(super) struct Fetcher {
     refused_since: Option<Instant>,
     denial: NodeDenialLog,
     contact_recorded_at: Option<Instant>,
+    /// The limit of the quota when it was last asked for a grant.
+    applied_limit: i64,
 }
 
 struct Followed {
@@ -86,11 +91,19 @@ struct Followed {
     /// The records from this offset on were fetched in the current leader epoch.
     first_fetched_offset: i64,
     state: FetchState,
+    throttle: FollowerThrottle,
 }
 
 impl Followed {
     fn is(&self, (partition, epoch): &(Arc<Partition>, LeaderEpoch)) -> bool {
         Arc::ptr_eq(&self.partition, partition) && self.position.leader_epoch == *epoch
+    }
+
+    /// Whether the partition is throttled and out of sync.
+    fn needs_grant(&self, node: NodeId) -> bool {
+        self.partition.is_throttled(Side::Follower)
+            && !self.throttle.keeps_pace(self.position.log_end_offset)
+            && !self.partition.leadership().state().isr.contains(&node)
     }
 }
 
@@ -117,6 +130,7 @@ impl Fetcher {
             refused_since: None,
             denial: NodeDenialLog::default(),
             contact_recorded_at: None,
+            applied_limit: i64::MAX,
         }
     }
 
@@ -125,21 +139,84 @@ impl Fetcher {
             if has_changed {
                 self.apply_assignment().await;
             }
-            let (now, mut wait_max) = (clock::now(), Duration::MAX);
-            let mut positions = Vec::with_capacity(self.partitions.len());
-            for (key, it) in &mut self.partitions {
-                if !it.partition.is_offline() && it.state.join_request(&mut wait_max, now) {
-                    positions.push((*key, it.position));
-                }
-            }
+            let (positions, wait_max) = self.next_positions(clock::now());
             if positions.is_empty() {
                 self.pause(wait_max).await;
             } else if let Some(results) = self.fetch(positions, wait_max).await {
                 let is_refusal = results.values().any(|it| matches!(it, Fetched::Refused(_)));
+                self.count_results(&results);
                 self.apply_results(results).await;
                 self.reconnect_if_refused(is_refusal);
                 self.record_contact();
             }
+        }
+    }
+
+    /// The sorted partitions of the next request, and the time after which others must be added.
+    fn next_positions(
+        &mut self,
+        now: Instant,
+    ) -> (Vec<(PartitionKey, FollowerPosition)>, Duration) {
+        let (mut wait_max, mut waiting) = (Duration::MAX, Vec::new());
+        let mut positions = Vec::with_capacity(self.partitions.len());
+        for (key, it) in &mut self.partitions {
+            let is_online = !it.partition.is_offline();
+            if is_online && it.needs_grant(self.manager.node) && !it.state.is_delayed(now) {
+                waiting.push(it.throttle.withhold(*key, self.config.wait_max, now));
+                continue;
+            }
+            it.throttle.admission = Admission::Free;
+            if is_online && it.state.join_request(&mut wait_max, now) {
+                positions.push((*key, it.position));
+            }
+        }
+        if waiting.is_empty() {
+            return (positions, wait_max);
+        }
+        self.applied_limit = self.manager.follower_quota.limit();
+        let granted = match self.manager.follower_quota.grant(self.peer(), now) {
+            Grant::Bytes(bytes) => bytes,
+            Grant::Wait(wait) => return (positions, wait_max.min(wait)),
+        };
+        follower_throttle::choose(&mut waiting, granted, &self.config.fetch);
+        for Place { key, .. } in &waiting {
+            let it = self.partitions.get_mut(key).expect("it is waiting");
+            it.state.join_request(&mut wait_max, now);
+            let position = FollowerPosition {
+                bytes_max: it.throttle.grant(granted / waiting.len(), now),
+                ..it.position
+            };
+            positions.push((*key, position));
+        }
+        positions.sort_by_key(|(key, _)| *key);
+        (positions, wait_max)
+    }
+
+    /// Counts the records of throttled partitions for the quota.
+    fn count_results(&mut self, results: &BTreeMap<PartitionKey, Fetched>) {
+        let (mut transfer, now) = (Transfer::default(), clock::now());
+        for (key, fetched) in results {
+            let (Fetched::Records(records), Some(it)) = (fetched, self.partitions.get_mut(key))
+            else {
+                continue;
+            };
+            it.throttle.record_response(records, now);
+            if it.throttle.admission == Admission::Granted {
+                transfer.granted += records.batches.len();
+            } else if it.partition.is_throttled(Side::Follower) {
+                transfer.in_sync += records.batches.len();
+            }
+        }
+        if !transfer.is_empty() {
+            let quota = &self.manager.follower_quota;
+            quota.record(self.peer(), transfer, now);
+        }
+    }
+
+    fn peer(&self) -> Peer {
+        Peer {
+            broker: self.id.leader,
+            fetcher: self.id.index,
         }
     }
 
@@ -168,7 +245,8 @@ impl Fetcher {
         }
         self.contact_recorded_at = Some(now);
         for followed in self.partitions.values() {
-            if matches!(followed.state, FetchState::Fetching) {
+            let was_requested = followed.throttle.admission != Admission::Withheld;
+            if was_requested && matches!(followed.state, FetchState::Fetching) {
                 let epoch = followed.position.leader_epoch;
                 followed
                     .partition
@@ -205,6 +283,7 @@ impl Fetcher {
                 position,
                 first_fetched_offset: position.log_end_offset,
                 state: FetchState::new(),
+                throttle: FollowerThrottle::default(),
             };
             self.partitions.insert(key, followed);
             if truncation.is_some() {
@@ -267,13 +346,20 @@ impl Fetcher {
             };
             connection.call_up_to(request, version).await
         };
+        let (manager, applied_limit) = (&self.manager, self.applied_limit);
+        let is_released = |it: &Followed| {
+            it.throttle.admission == Admission::Withheld
+                && (!it.needs_grant(manager.node)
+                    || manager.follower_quota.limit() != applied_limit)
+        };
+        let assignment = self.assignment.clone();
         let failure = tokio::select! {
             biased;
             response = exchange => match response {
                 Ok(response) => return Some(response),
                 Err(error) => Some(error),
             },
-            () = until_abandoned(self.assignment.clone(), &self.partitions, is_held) => None,
+            () = until_abandoned(assignment, &self.partitions, is_held, is_released) => None,
         };
         self.connection = None;
         self.session.reset();
@@ -341,7 +427,9 @@ impl Fetcher {
             }
         }
         for followed in self.partitions.values_mut() {
-            followed.state.finish_request();
+            if followed.throttle.admission != Admission::Withheld {
+                followed.state.finish_request();
+            }
         }
     }
 
@@ -406,12 +494,13 @@ impl Fetcher {
     }
 }
 
-/// Waits until no partition needs the current request, or a new partition would have to wait while
-/// the leader holds it.
+/// Waits until no partition needs the current request, or a partition that is new or released from
+/// its throttle would have to wait while the leader holds it.
 async fn until_abandoned(
     mut assignment: watch::Receiver<FetcherAssignment>,
     current: &BTreeMap<PartitionKey, Followed>,
     is_held: bool,
+    is_released: impl Fn(&Followed) -> bool,
 ) {
     while assignment.changed().await.is_ok() {
         let (kept, all) = {
@@ -419,7 +508,7 @@ async fn until_abandoned(
             let is_kept = |&(key, new): &(_, _)| current.get(key).is_some_and(|it| it.is(new));
             (assigned.iter().filter(is_kept).count(), assigned.len())
         };
-        if kept == 0 || (is_held && kept < all) {
+        if kept == 0 || (is_held && (kept < all || current.values().any(&is_released))) {
             return clock::sleep(ABANDON_DELAY).await;
         }
     }

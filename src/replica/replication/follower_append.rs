@@ -29,6 +29,7 @@ impl Partition {
             log_end_offset,
             // The newest epoch of a former leader may have no records.
             last_epoch: reader.epoch_at(log_end_offset - 1),
+            bytes_max: i32::MAX,
         };
         self.leadership()
             .is_following(leader_epoch)

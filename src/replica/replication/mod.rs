@@ -4,6 +4,7 @@
 //! - `config`: the options of the fetchers.
 //! - `fetcher`: fetches from one leader.
 //! - `fetch_state`: decides when to fetch and where to truncate.
+//! - `follower_throttle`: decides which throttled partitions a request has.
 //! - `follower_append`: stores what a follower has fetched.
 //! - `truncation`: truncates the log of a follower.
 //! - `missed_markers`: finds transactions whose marker was compacted away before a follower had it.
@@ -15,6 +16,7 @@ mod config;
 mod fetch_state;
 mod fetcher;
 mod follower_append;
+mod follower_throttle;
 mod missed_markers;
 pub(crate) mod stats;
 mod tasks;

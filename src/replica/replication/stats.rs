@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use crate::os::clock;
 use crate::replica::manager::ReplicaManager;
 
 /// The state of the replicas on this node. Only its leader counts a partition as under-replicated,
@@ -20,6 +21,9 @@ pub(crate) struct ReplicationStats {
     pub(crate) isr_expansions: u64,
     pub(crate) isr_shrinks: u64,
     pub(crate) failed_isr_updates: u64,
+    /// The bytes a second that count for the replication quotas.
+    pub(crate) throttled_leader_rate: f64,
+    pub(crate) throttled_follower_rate: f64,
 }
 
 impl ReplicaManager {
@@ -28,6 +32,8 @@ impl ReplicaManager {
             isr_expansions: self.isr_changes.expansions.load(Ordering::Relaxed),
             isr_shrinks: self.isr_changes.shrinks.load(Ordering::Relaxed),
             failed_isr_updates: self.isr_changes.failures.load(Ordering::Relaxed),
+            throttled_leader_rate: self.leader_quota.measured_rate(clock::now()),
+            throttled_follower_rate: self.follower_quota.measured_rate(clock::now()),
             ..ReplicationStats::default()
         };
         let image = self.effective_image.borrow().clone();

@@ -19,6 +19,7 @@
 //! - `partitions`: the requested partitions, and the limits of the response.
 //! - `rack`: the brokers that are near a consumer.
 //! - `read`: reads them.
+//! - `throttle`: limits the records of throttled replicas.
 //! - `response`: builds the response.
 
 mod client;
@@ -26,6 +27,7 @@ mod partitions;
 mod rack;
 mod read;
 mod response;
+mod throttle;
 mod version;
 
 use std::sync::Arc;
@@ -38,8 +40,9 @@ use tokio::sync::Notify;
 use self::client::FetchClient;
 use self::partitions::{FetchLimits, ResolvedPartition};
 use self::rack::ClientRack;
-use self::read::PartitionResult;
+use self::read::{PartitionResult, ResponseSpace};
 use self::response::error_response;
+use self::throttle::LeaderThrottle;
 use self::version::carries_topic_ids;
 use crate::api::context::RequestContext;
 use crate::api::data::traffic;
@@ -80,6 +83,8 @@ struct PendingFetch {
     max_wait_ms: i32,
     partitions: Vec<ResolvedPartition>,
     session_use: SessionUse,
+    /// The use of the replication quota by the last read.
+    throttle: LeaderThrottle,
 }
 
 /// Returns records of partitions, and waits for new ones if there are too few.
@@ -114,7 +119,7 @@ pub(in crate::api) async fn fetch(
         .map_or(i32::MAX, |it| it.fetch_bytes_max());
     let limits = FetchLimits::from_request(&request, options.config.fetch_max_bytes.min(of_quota));
     let selects = options.config.selects_replicas_by_rack();
-    let fetch = PendingFetch {
+    let mut fetch = PendingFetch {
         rack: ClientRack::new(&ctx, &request.rack_id, selects && !client.is_follower()),
         needs_high_watermarks: selects && client.is_follower(),
         partitions: partitions::resolve_partitions(&ctx, client, partitions),
@@ -123,9 +128,9 @@ pub(in crate::api) async fn fetch(
         limits,
         max_wait_ms: request.max_wait_ms,
         session_use,
+        throttle: LeaderThrottle::default(),
     };
-    let outcomes =
-        read::read_partitions(&fetch.partitions, client, &fetch.rack, limits, Some(now)).await;
+    let outcomes = fetch.read(Some(now)).await;
     if fetch.can_respond(&outcomes) {
         return Ok(Reply::Now(fetch.into_response(outcomes)));
     }
@@ -150,6 +155,12 @@ fn is_from_broker(ctx: &RequestContext, request: &FetchRequest) -> bool {
 }
 
 impl PendingFetch {
+    async fn read(&mut self, received: Option<Instant>) -> Vec<PartitionResult> {
+        self.throttle = LeaderThrottle::default();
+        let space = ResponseSpace::new(self.limits, &mut self.throttle, &self.ctx);
+        read::read_partitions(&self.partitions, self.client, &self.rack, space, received).await
+    }
+
     /// Reads again whenever a partition changes, until there are enough bytes or the time is over.
     /// A follower also gets a new log start offset at once, because DeleteRecords waits for it.
     async fn wait_for_records(mut self, log_starts: i64) -> FetchResponseFrame {
@@ -168,14 +179,13 @@ impl PendingFetch {
         let mut late = false;
         loop {
             // The waker is registered before this read, so that no append in between is missed.
-            let outcomes =
-                read::read_partitions(&self.partitions, self.client, &self.rack, self.limits, None)
-                    .await;
+            let outcomes = self.read(None).await;
             let has_new_start =
                 self.client.is_follower() && sum_of_log_starts(&outcomes) != log_starts;
             if late || has_new_start || self.can_respond(&outcomes) {
                 return self.into_response(outcomes);
             }
+            let retry_time = self.throttle.retry_time(deadline);
             tokio::select! {
                 biased;
                 Some(()) = OptionFuture::from(parked.as_ref().map(|it| it.wait_for_any())) => {
@@ -185,7 +195,7 @@ impl PendingFetch {
                     late = true;
                 }
                 () = waker.notified() => {}
-                () = clock::sleep_until(deadline) => late = true,
+                () = clock::sleep_until(retry_time.unwrap_or(deadline)) => late = retry_time.is_none(),
                 () = self.ctx.node.shutdown.stopped() => late = true,
             }
         }
@@ -221,6 +231,7 @@ impl PendingFetch {
                 return response::throttled_response(session_use, millis);
             }
         }
+        self.throttle.record(ctx, self.client);
         let is_follower = self.client.is_follower();
         if ctx.node.request_stats.is_some() {
             for (partition, result) in self.partitions.iter().zip(&results) {

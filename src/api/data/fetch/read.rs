@@ -9,6 +9,8 @@ use kafka_protocol::messages::fetch_response::{AbortedTransaction, EpochEndOffse
 use super::client::FetchClient;
 use super::partitions::{FetchLimits, ResolvedPartition};
 use super::rack::ClientRack;
+use super::throttle::LeaderThrottle;
+use crate::api::context::RequestContext;
 use crate::api::errors::partition_error;
 use crate::api::state::fetch_session::requested::{FetchPosition, RequestedPartition};
 use crate::base::{LeaderEpoch, NodeId};
@@ -96,34 +98,53 @@ impl PartitionResult {
     }
 }
 
+/// What the size limit and the replication quota leave for the remaining partitions of a response.
+pub(super) struct ResponseSpace<'a> {
+    bytes_left: i32,
+    must_return_a_batch: bool,
+    throttle: &'a mut LeaderThrottle,
+    ctx: &'a RequestContext,
+}
+
+impl<'a> ResponseSpace<'a> {
+    pub(super) fn new(
+        limits: FetchLimits,
+        throttle: &'a mut LeaderThrottle,
+        ctx: &'a RequestContext,
+    ) -> Self {
+        Self {
+            bytes_left: limits.max_bytes,
+            must_return_a_batch: true,
+            throttle,
+            ctx,
+        }
+    }
+}
+
 /// Reads all partitions in order, within the limits of the request. The first read of a request
 /// has the time when it was `received`, and records the positions of a follower.
 pub(super) async fn read_partitions(
     partitions: &[ResolvedPartition],
     client: FetchClient,
     rack: &ClientRack,
-    limits: FetchLimits,
+    mut space: ResponseSpace<'_>,
     received: Option<Instant>,
 ) -> Vec<PartitionResult> {
-    let mut left = limits.max_bytes;
-    let mut min_one = true;
     let mut outcomes = Vec::with_capacity(partitions.len());
     for partition in partitions {
         let requested = &partition.requested;
         let index = requested.key.index;
         let outcome = match &partition.replica {
-            Ok(replica) => {
-                read_partition(requested, replica, client, rack, left, min_one, received)
-                    .await
-                    .unwrap_or_else(|code| PartitionResult::error(index, code))
-            }
+            Ok(replica) => read_partition(requested, replica, client, rack, &mut space, received)
+                .await
+                .unwrap_or_else(|code| PartitionResult::error(index, code)),
             Err(code) if partition.is_refused() => refused_partition(index, *code),
             Err(code) => PartitionResult::error(index, *code),
         };
         let len = outcome.record_bytes();
         let read = i32::try_from(len).unwrap_or(i32::MAX);
-        left = left.saturating_sub(read).max(0);
-        min_one &= len == 0;
+        space.bytes_left = space.bytes_left.saturating_sub(read).max(0);
+        space.must_return_a_batch &= len == 0;
         outcomes.push(outcome);
     }
     outcomes
@@ -143,8 +164,7 @@ async fn read_partition(
     partition: &Partition,
     reader: FetchClient,
     rack: &ClientRack,
-    bytes_left: i32,
-    must_return_a_batch: bool,
+    space: &mut ResponseSpace<'_>,
     received: Option<Instant>,
 ) -> Result<PartitionResult, ErrorCode> {
     let (index, offset) = (requested.key.index, requested.position.fetch_offset);
@@ -165,16 +185,7 @@ async fn read_partition(
         }
     }
     let epoch = role.leader_epoch;
-    let outcome = read_log(
-        requested,
-        partition,
-        reader,
-        epoch,
-        bytes_left,
-        must_return_a_batch,
-        received,
-    )
-    .await;
+    let outcome = read_log(requested, partition, reader, epoch, space, received).await;
     match on_follower.is_some_and(|read| partition.was_truncated_during(read)) {
         true => Err(ErrorCode::NotLeaderOrFollower),
         false => outcome,
@@ -186,12 +197,11 @@ async fn read_log(
     partition: &Partition,
     reader: FetchClient,
     epoch: LeaderEpoch,
-    bytes_left: i32,
-    must_return_a_batch: bool,
+    space: &mut ResponseSpace<'_>,
     received: Option<Instant>,
 ) -> Result<PartitionResult, ErrorCode> {
     let position = &requested.position;
-    let max_bytes = usize::try_from(position.max_bytes.min(bytes_left));
+    let max_bytes = usize::try_from(position.max_bytes.min(space.bytes_left));
     let diverging = diverging_epoch(position, partition)?;
     if let (FetchClient::Follower { id, broker_epoch }, Some(received), None) =
         (reader, received, &diverging)
@@ -223,10 +233,11 @@ async fn read_log(
         offset: position.fetch_offset,
         end_offset: offsets.end_offset(isolation),
         max_bytes: max_bytes.unwrap_or(0),
-        min_one_batch: must_return_a_batch,
+        min_one_batch: space.must_return_a_batch,
     };
-    match partition
-        .locate_records(want)
+    match space
+        .throttle
+        .locate_records(space.ctx, reader, partition, want)
         .await
         .map_err(partition_error)?
     {

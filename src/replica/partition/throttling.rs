@@ -1,0 +1,75 @@
+//! Whether a partition counts for the replication quotas of this node, and its reads under a quota.
+
+use std::sync::atomic::Ordering;
+
+use super::config::PartitionConfig;
+use super::partition::Partition;
+use crate::base::NodeId;
+use crate::log::read::{LookupResult, ReadRange};
+use crate::os::disk;
+use crate::replica::fault::PartitionFault;
+use crate::replica::quota::Side;
+
+impl Partition {
+    /// Whether the topic lists the replica on this node as throttled in this role.
+    pub(crate) fn is_throttled(&self, side: Side) -> bool {
+        self.is_throttled[side as usize].load(Ordering::Acquire)
+    }
+
+    /// Applies the lists of the topic. Fetches that wait for the quota read again, because the list
+    /// or the rate may have changed.
+    pub(in crate::replica) fn apply_throttles(&self, config: &PartitionConfig, node: NodeId) {
+        let was_throttled = self.is_throttled(Side::Leader);
+        for (side, list) in [
+            (Side::Leader, &config.throttled_leaders),
+            (Side::Follower, &config.throttled_followers),
+        ] {
+            let is_listed = list.contains(self.name.partition, node);
+            self.is_throttled[side as usize].store(is_listed, Ordering::Release);
+        }
+        if was_throttled {
+            self.log_end_waiters().wake_all();
+        }
+    }
+
+    /// Whether producers wait for a follower, which is in the ISR or about to join it.
+    pub(crate) fn commits_wait_for(&self, follower: NodeId) -> bool {
+        self.leadership().commits_wait_for(follower)
+    }
+
+    /// Like [`Self::locate_records`], but ends with a whole batch soon after `bytes`. A follower
+    /// discards the part of a batch, which would waste much of a small grant.
+    pub(crate) async fn locate_portion(
+        &self,
+        range: ReadRange,
+        bytes: usize,
+    ) -> Result<LookupResult, PartitionFault> {
+        if bytes >= range.max_bytes {
+            return self.locate_records(range).await;
+        }
+        let portion = ReadRange::new(range.offset..range.end_offset, bytes);
+        let portion = match self.locate_records(portion).await? {
+            LookupResult::Slice(slice) => slice,
+            other
+            @ (LookupResult::TooLarge(_) | LookupResult::Empty | LookupResult::OutOfRange) => {
+                return Ok(other);
+            }
+        };
+        let (reader, readable) = (self.reader().clone(), portion.readable);
+        let lookup = move || reader.offset_after(&portion);
+        let end_offset = match disk::with_nonblocking_reads(&lookup) {
+            Ok(offset) => offset,
+            Err(_) => self.run_blocking_read(lookup).await?,
+        };
+        let whole_batches = ReadRange {
+            end_offset,
+            ..range
+        };
+        let mut located = self.locate_records(whole_batches).await?;
+        if let LookupResult::Slice(slice) = &mut located {
+            // The rest counts for `replica.fetch.min.bytes`, which a portion may never reach.
+            slice.readable = readable;
+        }
+        Ok(located)
+    }
+}

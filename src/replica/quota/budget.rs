@@ -1,0 +1,283 @@
+//! The bytes that throttled replicas may transfer: a token bucket that peers use in rounds.
+//!
+//! A round begins whenever the bucket has no debt. Each peer gets one portion in a round, so a
+//! quick peer cannot starve a slow one. Portions are small, because the records of replicas in sync
+//! travel in the same responses.
+//!
+//! Kafka compares the mean of a window with the limit, and then allows a whole fetch of any size.
+//! Here the window bounds what is carried over: unused time for one sample, and the excess of
+//! replicas in sync for all samples.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use crate::base::NodeId;
+use crate::base::rate::{Limit, Rate, Window};
+
+/// The portions of a round take this long at the rate of the limit.
+const ROUND: Duration = Duration::from_millis(50);
+
+/// The resolution of timers. A shorter wait would end before the debt is repaid.
+const WAIT_MIN: Duration = Duration::from_millis(1);
+
+/// The value of a limit that is not set.
+const UNLIMITED: i64 = i64::MAX;
+
+/// The other broker of a fetch, and the number of the follower's fetcher.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Peer {
+    pub(crate) broker: NodeId,
+    pub(crate) fetcher: u32,
+}
+
+/// What a peer may transfer for its replicas that are out of sync.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Grant {
+    /// This many bytes, or one batch if that is larger.
+    Bytes(usize),
+    /// Nothing for this long, unless the limit changes.
+    Wait(Duration),
+}
+
+/// The record bytes of throttled replicas in one response.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Transfer {
+    /// The bytes that needed a grant.
+    pub(crate) granted: usize,
+    pub(crate) in_sync: usize,
+}
+
+impl Transfer {
+    pub(crate) fn is_empty(self) -> bool {
+        self == Self::default()
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Budget {
+    window: Window,
+    bytes_per_second: i64,
+    /// Credit if positive and debt if negative, as of `updated`.
+    balance: f64,
+    updated: Option<Instant>,
+    /// When a peer last asked for a grant.
+    last_demand: Option<Instant>,
+    /// The peers that have had their portion in this round.
+    served: BTreeSet<Peer>,
+    /// The number of peers in the previous round.
+    peers: usize,
+    traffic: Rate,
+}
+
+#[expect(
+    clippy::cast_precision_loss,
+    clippy::cast_possible_truncation,
+    reason = "a rate needs no last bits, and the casts saturate"
+)]
+impl Budget {
+    pub(super) fn new(window: Window) -> Self {
+        Self {
+            window,
+            bytes_per_second: UNLIMITED,
+            balance: 0.0,
+            updated: None,
+            last_demand: None,
+            served: BTreeSet::new(),
+            peers: 1,
+            traffic: Rate::default(),
+        }
+    }
+
+    /// Adds what the limit has allowed until `now`. A new limit starts without debt or credit.
+    pub(super) fn advance(&mut self, bytes_per_second: i64, now: Instant) {
+        // Threads read the clock before they lock the budget, so `now` may precede `updated`.
+        let since = self.updated.unwrap_or(now);
+        self.updated = Some(since.max(now));
+        if std::mem::replace(&mut self.bytes_per_second, bytes_per_second) != bytes_per_second {
+            (self.balance, self.last_demand) = (0.0, None);
+            self.served.clear();
+            return;
+        }
+        // Credit makes up for slow responses during a move. It would make a new move too quick.
+        let is_in_use = |at: Instant| now.duration_since(at) < self.window.whole;
+        let credit_max = match self.last_demand.is_some_and(is_in_use) {
+            true => self.limit().amount_in(self.window.sample),
+            false => 0.0,
+        };
+        let earned = self.limit().amount_in(now.duration_since(since));
+        self.balance = (self.balance + earned).min(credit_max);
+    }
+
+    pub(super) fn grant(&mut self, peer: Peer, now: Instant) -> Grant {
+        if self.bytes_per_second == UNLIMITED {
+            return Grant::Bytes(usize::MAX);
+        }
+        self.last_demand = Some(now);
+        if self.balance >= 0.0 && !self.served.is_empty() {
+            self.peers = std::mem::take(&mut self.served).len();
+        }
+        if self.served.contains(&peer) {
+            return Grant::Wait(self.limit().time_for(-self.balance).max(WAIT_MIN));
+        }
+        let round = self.limit().amount_in(ROUND) + self.balance.max(0.0);
+        Grant::Bytes((round as usize / self.peers).max(1))
+    }
+
+    pub(super) fn record(&mut self, peer: Peer, transfer: Transfer, now: Instant) {
+        let (granted, in_sync) = (transfer.granted as f64, transfer.in_sync as f64);
+        let unlimited = Limit::with_short_delays(UNLIMITED as f64, self.window);
+        self.traffic.record(now, granted + in_sync, unlimited);
+        if self.bytes_per_second == UNLIMITED {
+            return;
+        }
+        let floor = -self.limit().amount_in(self.window.whole);
+        self.balance = (self.balance - in_sync).max(floor.min(self.balance)) - granted;
+        if transfer.granted > 0 {
+            self.served.insert(peer);
+        }
+    }
+
+    pub(super) fn measured_rate(&mut self, now: Instant) -> f64 {
+        self.traffic.per_second(now)
+    }
+
+    fn limit(&self) -> Limit {
+        Limit::with_short_delays(self.bytes_per_second as f64, self.window)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::os::clock;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    struct Story {
+        budget: Budget,
+        limit: i64,
+        now: Instant,
+    }
+
+    fn story(limit: i64) -> Story {
+        Story {
+            budget: Budget::new(Window::new(11, 1)),
+            limit,
+            now: clock::now(),
+        }
+    }
+
+    fn peer(id: i32) -> Peer {
+        Peer {
+            broker: NodeId(id),
+            fetcher: 0,
+        }
+    }
+
+    impl Story {
+        fn asks(&mut self, id: i32) -> Grant {
+            self.budget.advance(self.limit, self.now);
+            self.budget.grant(peer(id), self.now)
+        }
+
+        fn transfers(&mut self, id: i32, granted: usize, in_sync: usize) {
+            self.budget.advance(self.limit, self.now);
+            let transfer = Transfer { granted, in_sync };
+            self.budget.record(peer(id), transfer, self.now);
+        }
+
+        /// Lets peers take all that they are granted for 20 s, each at its own interval in
+        /// milliseconds. Returns their kilobytes.
+        fn copy<const N: usize>(&mut self, intervals: [usize; N], batch: usize) -> [usize; N] {
+            let mut copied = [0; N];
+            for ms in 0..20_000 {
+                for (id, (interval, sum)) in (0..).zip(intervals.iter().zip(&mut copied)) {
+                    if ms % interval == 0
+                        && let Grant::Bytes(bytes) = self.asks(id)
+                    {
+                        self.transfers(id, bytes.max(batch), 0);
+                        *sum += bytes.max(batch);
+                    }
+                }
+                self.now += SECOND / 1000;
+            }
+            copied.map(|bytes| bytes / 1000)
+        }
+    }
+
+    #[test]
+    fn the_limit_holds_from_the_first_byte_for_batches_of_any_size() {
+        for batch in [1, 20_000, 100_000] {
+            let [copied] = story(100_000).copy([1], batch);
+            assert!((1990..=2010).contains(&copied), "{batch}: {copied}");
+        }
+    }
+
+    #[test]
+    fn slow_responses_do_not_lower_the_rate() {
+        let [copied] = story(100_000).copy([500], 1);
+        assert!((1945..=2000).contains(&copied), "{copied}");
+    }
+
+    #[test]
+    fn a_quick_peer_does_not_starve_slower_ones() {
+        let copied = story(90_000).copy([1, 7, 13], 1);
+        assert!(
+            copied.iter().all(|it| (570..=630).contains(it)),
+            "{copied:?}"
+        );
+    }
+
+    #[test]
+    fn credit_is_limited_to_a_sample_and_ends_with_the_window() {
+        let mut story = story(1000);
+        assert_eq!(story.asks(1), Grant::Bytes(50));
+        story.now += 10 * SECOND;
+        assert_eq!(story.asks(1), Grant::Bytes(1050));
+        story.now += 11 * SECOND;
+        assert_eq!(story.asks(1), Grant::Bytes(50));
+    }
+
+    #[test]
+    fn a_changed_or_removed_limit_ends_any_debt() {
+        for (limit, bytes) in [(1, 1), (2000, 100), (UNLIMITED, usize::MAX)] {
+            let mut story = story(2);
+            story.transfers(1, 1_000_000, 0);
+            assert_eq!(story.asks(1), Grant::Wait(500_000 * SECOND));
+            story.limit = limit;
+            assert_eq!(story.asks(1), Grant::Bytes(bytes));
+        }
+    }
+
+    #[test]
+    fn replicas_in_sync_use_the_limit_but_leave_a_debt_of_at_most_a_window() {
+        let mut story = story(1000);
+        story.transfers(1, 1000, 2000);
+        assert_eq!(story.asks(1), Grant::Wait(3 * SECOND));
+        story.transfers(2, 0, 1_000_000);
+        assert_eq!(story.asks(1), Grant::Wait(11 * SECOND));
+        story.transfers(1, 9000, 0);
+        story.transfers(2, 0, 1);
+        assert_eq!(story.asks(1), Grant::Wait(20 * SECOND));
+    }
+
+    #[test]
+    fn a_limit_of_zero_stops_a_peer_after_one_batch() {
+        let mut story = story(0);
+        assert_eq!(story.asks(1), Grant::Bytes(1));
+        story.transfers(1, 70, 0);
+        story.now += 3600 * SECOND;
+        assert!(matches!(story.asks(1), Grant::Wait(wait) if wait > 3600 * SECOND));
+    }
+
+    #[test]
+    fn traffic_is_measured_without_a_limit_too() {
+        let mut story = story(UNLIMITED);
+        for _ in 0..30 {
+            story.transfers(1, 300, 200);
+            story.now += SECOND;
+        }
+        assert_eq!(story.budget.measured_rate(story.now), 500.0);
+        assert_eq!(story.budget.measured_rate(story.now + 11 * SECOND), 0.0);
+    }
+}

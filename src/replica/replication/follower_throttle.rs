@@ -1,0 +1,211 @@
+//! The follower's side of a replication quota (RemoteLeaderEndPoint.shouldFollowerThrottle).
+//! Decisions without I/O.
+//!
+//! A request omits the throttled partitions that are out of sync, except for those whose turn it is.
+//! A turn has as few partitions as can use the grant, since each of them may return a partial batch.
+
+use std::time::{Duration, Instant};
+
+use crate::protocol::follower_fetch::{FetchSettings, FetchedRecords};
+use crate::protocol::records::any_batch::AnyBatches;
+use crate::replica::changed_partitions::PartitionKey;
+
+/// A leader cuts the last batch at the size limit. A limit of several batches keeps this waste small.
+const BATCHES_MIN: usize = 4;
+
+/// How the quota treats a partition in the current request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Admission {
+    /// The partition is not throttled, or it is in sync.
+    #[default]
+    Free,
+    Withheld,
+    Granted,
+}
+
+/// The place of a waiting partition in the queue. The smallest is next.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Place {
+    turn_ended: Option<Instant>,
+    pub(super) key: PartitionKey,
+    was_passed_over: bool,
+}
+
+/// The state of one followed partition.
+#[derive(Debug, Default)]
+pub(super) struct FollowerThrottle {
+    pub(super) admission: Admission,
+    /// The leader's high watermark in the response before the last one, and in the last one.
+    committed: Option<(i64, i64)>,
+    /// The mean size of the batches in the last granted response; 0 before it.
+    batch_bytes: usize,
+    /// Since when all requests have had the partition without getting its records.
+    turn_began: Option<Instant>,
+    turn_ended: Option<Instant>,
+    /// Whether the last request with the partition has brought none of its records.
+    was_passed_over: bool,
+}
+
+impl FollowerThrottle {
+    /// Whether the leader may count this follower for the high watermark, before the metadata has
+    /// it in the ISR. The leader does so once a fetch reaches its log end as of the previous fetch,
+    /// which is not below the high watermark of the response before that.
+    pub(super) fn keeps_pace(&self, log_end_offset: i64) -> bool {
+        self.committed
+            .is_some_and(|(before, _)| log_end_offset >= before)
+    }
+
+    /// Keeps the partition out of the next request until it gets a grant. A turn without records
+    /// ends after `turn_max`, since the leader may throttle this partition and not the others.
+    pub(super) fn withhold(
+        &mut self,
+        key: PartitionKey,
+        turn_max: Duration,
+        now: Instant,
+    ) -> Place {
+        if std::mem::replace(&mut self.admission, Admission::Withheld) != Admission::Granted {
+            self.turn_began = None;
+        }
+        if self
+            .turn_began
+            .take_if(|at| now - *at >= turn_max)
+            .is_some()
+        {
+            self.turn_ended = Some(now);
+        }
+        Place {
+            turn_ended: self.turn_ended,
+            key,
+            was_passed_over: self.was_passed_over,
+        }
+    }
+
+    /// Admits the partition to the next request, and returns its size limit there.
+    pub(super) fn grant(&mut self, bytes: usize, now: Instant) -> i32 {
+        self.admission = Admission::Granted;
+        self.turn_began.get_or_insert(now);
+        self.was_passed_over = true;
+        let batch = self.batch_bytes.max(1);
+        let bytes = bytes.div_ceil(batch).max(BATCHES_MIN).saturating_mul(batch);
+        bytes.try_into().unwrap_or(i32::MAX)
+    }
+
+    pub(super) fn record_response(&mut self, records: &FetchedRecords, now: Instant) {
+        let last = records.high_watermark;
+        self.committed = Some((self.committed.map_or(last, |(_, before)| before), last));
+        if self.admission != Admission::Granted {
+            return;
+        }
+        let batches = AnyBatches::new(&records.batches).flatten();
+        let (count, bytes) = batches.fold((0, 0), |(count, sum), it| {
+            (count + 1, sum + it.bytes().len())
+        });
+        if count > 0 {
+            self.batch_bytes = bytes.div_ceil(count);
+            (self.turn_began, self.turn_ended) = (None, Some(now));
+            self.was_passed_over = false;
+        }
+    }
+}
+
+/// Keeps the partitions that share a grant: those that have waited longest.
+pub(super) fn choose(waiting: &mut Vec<Place>, granted: usize, settings: &FetchSettings) {
+    if granted == usize::MAX {
+        return;
+    }
+    let size = |bytes: i32| usize::try_from(bytes).unwrap_or(0).max(1);
+    // Only the first partition with records gets a batch that exceeds its limit.
+    let count = match waiting.iter().min().is_some_and(|it| it.was_passed_over) {
+        true => 1,
+        false => granted
+            .min(size(settings.response_bytes_max))
+            .div_ceil(size(settings.partition_bytes_max)),
+    };
+    if count < waiting.len() {
+        waiting.select_nth_unstable(count);
+        waiting.truncate(count);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::{NodeId, TopicId, Uuid};
+    use crate::log::testkit::batch;
+    use crate::os::clock;
+
+    const TURN: Duration = Duration::from_millis(500);
+
+    const SETTINGS: FetchSettings = FetchSettings {
+        follower: NodeId(2),
+        broker_epoch: 7,
+        min_bytes: 1,
+        response_bytes_max: 200,
+        partition_bytes_max: 100,
+    };
+
+    /// The partitions of the next request.
+    fn request(partitions: &mut [FollowerThrottle], granted: usize, now: Instant) -> Vec<usize> {
+        let indexed = (0..).zip(&mut *partitions);
+        let places = indexed.map(|(index, it)| it.withhold((TopicId(Uuid::ONE), index), TURN, now));
+        let mut waiting = places.collect();
+        choose(&mut waiting, granted, &SETTINGS);
+        let chosen = waiting.iter().map(|it| it.key.1.try_into().unwrap());
+        let mut chosen: Vec<usize> = chosen.collect();
+        chosen.sort_unstable();
+        for index in &chosen {
+            partitions[*index].grant(granted, now);
+        }
+        chosen
+    }
+
+    fn response(high_watermark: i64, batches: &[u8]) -> FetchedRecords {
+        FetchedRecords {
+            batches: batches.to_vec().into(),
+            high_watermark,
+            log_start_offset: 0,
+        }
+    }
+
+    #[test]
+    fn partitions_share_a_large_grant_but_one_that_got_nothing_goes_alone() {
+        let (mut partitions, mut now) = (<[FollowerThrottle; 3]>::default(), clock::now());
+        let turns = [(1, 0), (100, 1), (999, 0), (101, 2), (usize::MAX, 1)];
+        let requests = turns.map(|(granted, served)| {
+            let chosen = request(&mut partitions, granted, now);
+            now += TURN / 10;
+            partitions[served].record_response(&response(99, &batch(3, 7)), now);
+            chosen
+        });
+        assert_eq!(requests, [&[0][..], &[1], &[0, 2], &[2], &[0, 1, 2]]);
+    }
+
+    #[test]
+    fn a_partition_that_gets_no_records_keeps_its_turn_for_a_while() {
+        let (mut partitions, now) = (<[FollowerThrottle; 3]>::default(), clock::now());
+        let at = |halves| request(&mut partitions, 1, now + TURN * halves / 2);
+        assert_eq!([0, 1, 2, 3, 4].map(at), [[0], [0], [1], [1], [2]]);
+    }
+
+    #[test]
+    fn a_follower_keeps_pace_if_it_has_what_was_committed_one_response_earlier() {
+        let mut throttle = FollowerThrottle::default();
+        assert!(!throttle.keeps_pace(0));
+        for (committed, required) in [(10, 10), (20, 10), (30, 20)] {
+            throttle.record_response(&response(committed, &[]), clock::now());
+            assert!(throttle.keeps_pace(required) && !throttle.keeps_pace(required - 1));
+        }
+    }
+
+    #[test]
+    fn a_request_asks_for_several_whole_batches() {
+        let (mut throttle, one, now) = (FollowerThrottle::default(), batch(3, 7), clock::now());
+        assert_eq!(throttle.grant(10, now), 10);
+        let cut = &one.repeat(3)[..3 * one.len() - 1];
+        throttle.record_response(&response(99, cut), now);
+        let mut limit = |granted| usize::try_from(throttle.grant(granted, now)).unwrap();
+        assert_eq!(limit(10), 4 * one.len());
+        assert_eq!(limit(6 * one.len() + 1), 7 * one.len());
+        assert_eq!(throttle.grant(usize::MAX, now), i32::MAX);
+    }
+}
