@@ -53,6 +53,7 @@ const SHARES: &[(&str, Share)] = &[
     ("voters_change_at_run_time", Share::None),
     ("brokers_are_fenced_only_on_proof", Share::None),
     ("partitions_outlast_failing_replicas", Share::None),
+    ("reassignments_keep_to_their_throttles", Share::None),
     ("replicas_return_after_losses", Share::None),
     ("followers_serve_consumers", Share::None),
     ("topics_outlast_a_lost_rack", Share::None),

@@ -11,6 +11,7 @@ mod mixed_clusters_replicate_both_ways;
 mod partitions_outlast_failing_replicas;
 mod quorum_is_never_split;
 mod quorum_survives_lost_controllers;
+mod reassignments_keep_to_their_throttles;
 mod replicas_and_coordinators_move_between_brokers;
 mod replicas_return_after_losses;
 mod reported_replication_bugs_are_absent;
