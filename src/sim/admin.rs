@@ -39,6 +39,10 @@ pub(super) const NEW_TOPIC_PREFIX: &str = "topic-";
 /// The election type in ElectLeaders.
 const UNCLEAN_ELECTION: i8 = 1;
 
+/// The operations in IncrementalAlterConfigs.
+const SET: i8 = 0;
+const DELETE: i8 = 1;
+
 const TOPIC_ERRORS: &[ErrorCode] = &[
     ErrorCode::RequestTimedOut,
     ErrorCode::NotController,
@@ -224,9 +228,20 @@ pub(super) async fn set_option(
     resource: &Resource,
     (name, value): (&str, &str),
 ) -> Option<()> {
+    change_option(client, voter, resource, (name, Some(value))).await
+}
+
+/// Like [`set_option`], but removes the option if there is no value.
+pub(super) async fn change_option(
+    client: &mut Client,
+    voter: i32,
+    resource: &Resource,
+    (name, value): (&str, Option<&str>),
+) -> Option<()> {
     let option = AlterableConfig::default()
         .with_name(text(name))
-        .with_value(Some(text(value)));
+        .with_config_operation(if value.is_some() { SET } else { DELETE })
+        .with_value(value.map(text));
     let change = AlterConfigsResource::default()
         .with_resource_type(resource.kind.code())
         .with_resource_name(text(&resource.name))
@@ -239,7 +254,7 @@ pub(super) async fn set_option(
     succeeded(response.responses[0].error_code, &expected)?;
     let image = client.world.image();
     assert!(
-        image.configs.option_value(resource, name) == Some(value),
+        image.configs.option_value(resource, name) == value,
         "lost metadata: node {voter} has acknowledged a change that is not committed"
     );
     Some(())
@@ -249,19 +264,26 @@ pub(super) async fn set_option(
 async fn reassign(client: &mut Client) -> Option<()> {
     let mut brokers = client.world.cluster.brokers();
     let replicas = (0..REPLICATION_FACTOR).map(|_| brokers.swap_remove(sim::below(brokers.len())));
-    let replicas: Vec<_> = replicas.map(BrokerId).collect();
-    let (name, index) = sim::pick(USED_PARTITIONS);
+    let replicas: Vec<_> = replicas.collect();
+    let request = reassignment(sim::pick(USED_PARTITIONS), Some(&replicas));
+    client.call(client.any_broker(), &request).await.map(drop)
+}
+
+/// The request that gives a partition these replicas, or cancels its reassignment.
+pub(super) fn reassignment(
+    (name, index): (&str, i32),
+    replicas: Option<&[i32]>,
+) -> AlterPartitionReassignmentsRequest {
     info!(?replicas, "reassigning {name}-{index}");
     let partition = ReassignablePartition::default()
         .with_partition_index(index)
-        .with_replicas(Some(replicas));
+        .with_replicas(replicas.map(|ids| ids.iter().copied().map(BrokerId).collect()));
     let topic = ReassignableTopic::default()
         .with_name(text(name))
         .with_partitions(vec![partition]);
-    let request = AlterPartitionReassignmentsRequest::default()
+    AlterPartitionReassignmentsRequest::default()
         .with_timeout_ms(SERVER_TIMEOUT_MS)
-        .with_topics(vec![topic]);
-    client.call(client.any_broker(), &request).await.map(drop)
+        .with_topics(vec![topic])
 }
 
 /// Asks a random voter. If it leads, adds it to the history.

@@ -12,6 +12,7 @@ mod options;
 mod outage;
 mod snapshots;
 mod steps;
+mod throttles;
 mod unclean;
 mod voter_disks;
 mod voters;
@@ -86,6 +87,7 @@ const OUTAGE: Theme = light_theme!(
 const COPIES: Theme = light_theme!("copies", copies::run, [THREE, ONE_CONTROLLER, ALL_ROLES]);
 const UNCLEAN: Theme = light_theme!("unclean", unclean::run, [ONE_CONTROLLER]);
 const OPTIONS: Theme = light_theme!("options", options::run, [THREE, THREE, ALL_ROLES]);
+const THROTTLES: Theme = light_theme!("throttles", throttles::run, [WITH_BROKERS, ALL_ROLES]);
 const SNAPSHOTS: Theme = light_theme!(
     "snapshots",
     snapshots::run,
@@ -136,7 +138,7 @@ const THEMES: [&Theme; 22] = [
     &LINKS,
     &ADDRESSES,
     &EMPTY_VOTER,
-    &OUTAGE,
+    &THROTTLES,
     &MIXED,
     &GROUPS,
     &UNCLEAN,
