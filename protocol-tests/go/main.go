@@ -1,6 +1,7 @@
 // franz-go: client BOOTSTRAP write|read TOPICS... or client BOOTSTRAP member TOPIC GROUP eager|cooperative
 // kafka-go: client BOOTSTRAP kafka-go-member TOPIC GROUP; a large group: see scale.go
 // Load on a cluster: client BOOTSTRAP load TOPIC PARTITIONS
+// A consumer in a rack: client BOOTSTRAP rack TOPIC RACK RECHECK
 // Logins with SASL: client BOOTSTRAP logins TOKEN_URL AUTHORITY
 // python/story.py defines the records, python/kafka_python_client.py describes the tasks.
 package main
@@ -46,6 +47,10 @@ func main() {
 		partitions, err := strconv.Atoi(os.Args[4])
 		check(err, "a number")
 		checkedLoad(bootstrap, os.Args[3], partitions)
+		return
+	}
+	if task == "rack" {
+		consumeInRack(bootstrap, os.Args[3], os.Args[4], os.Args[5])
 		return
 	}
 	if task == "scale" {

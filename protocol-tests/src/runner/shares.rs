@@ -56,6 +56,7 @@ const SHARES: &[(&str, Share)] = &[
     ("reassignments_keep_to_their_throttles", Share::None),
     ("replicas_return_after_losses", Share::None),
     ("followers_serve_consumers", Share::None),
+    ("consumers_read_in_their_rack", Share::None),
     ("topics_outlast_a_lost_rack", Share::None),
     ("reported_replication_bugs_are_absent", Share::None),
     ("listeners_enforce_connection_limits", Share::None),

@@ -3,6 +3,7 @@
 mod brokers_are_fenced_only_on_proof;
 mod cluster_tools_match_kafka;
 mod clusters_lose_nothing_under_load;
+mod consumers_read_in_their_rack;
 mod controller_listener_matches_kafka;
 mod followers_serve_consumers;
 mod health_checks_gate_restarts;
