@@ -401,6 +401,20 @@ fn assert_within_five_percent(result: &Layout, context: &str) {
 }
 
 #[test]
+fn skewed_sizes_are_evened_out_with_few_further_copies() {
+    for seed in 0..20 {
+        let cluster = striped_layout(&mut TestRng(seed), &"abc".repeat(4), 9, 600);
+        let planned = plan(&cluster, &Goal::default()).unwrap();
+        assert_within_five_percent(&after(&cluster, &planned), &format!("seed {seed}"));
+        let (copies, bound) = (copies(&cluster, &planned), fewest_copies(&cluster));
+        assert!(
+            copies * 100 <= bound * 120,
+            "seed {seed}: {copies} for {bound}"
+        );
+    }
+}
+
+#[test]
 fn a_hundred_brokers_with_200_000_partitions_end_within_five_percent() {
     let cluster = striped_layout(&mut TestRng(1), &"abcd".repeat(25), 88, 200_000);
     let cpu_time = || Duration::from(clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).unwrap());

@@ -94,6 +94,7 @@ impl Search<'_> {
             .map(|at| &given[at])
             .filter(|_| given.len() > below.len() + above.len());
         let has_spare = placement.brokers[from].replicas > placement.brokers[to].replicas;
+        let spares = self.spares();
         let mut best: Option<(i64, Step)> = None;
         for &partition in below.iter().chain(above).chain(sample) {
             let there = Move {
@@ -104,15 +105,15 @@ impl Search<'_> {
             if !placement.keeps_racks(there) {
                 continue;
             }
-            let swaps = self.partners(there).map(|back| {
-                back.map(|back| Step {
-                    there,
-                    back: Some(back),
-                })
+            let backs = [&self.movable[to], &spares].map(|list| self.partners(there, list));
+            let swaps = backs.into_iter().flatten().flatten();
+            let swaps = swaps.map(|back| Step {
+                there,
+                back: Some(back),
             });
             let alone =
                 (has_spare && placement.keeps_topic(there)).then_some(Step { there, back: None });
-            for step in swaps.into_iter().chain([alone]).flatten() {
+            for step in swaps.chain(alone) {
                 let merit = self.merit(step);
                 if merit > best.map_or(0, |(merit, _)| merit) {
                     best = Some((merit, step));
@@ -122,8 +123,29 @@ impl Search<'_> {
         best.map(|(_, step)| step)
     }
 
+    /// A sample of the partitions that may move back, sorted by size. Those of the ideal size often
+    /// belong to one topic, of which the fuller broker may have enough.
+    fn spares(&self) -> Vec<usize> {
+        let Self {
+            placement,
+            from,
+            to,
+            ..
+        } = *self;
+        let held = &self.movable[to];
+        let mut positions: Vec<usize> = scattered(held.len(), 0).take(4 * NEIGHBOURS).collect();
+        positions.sort_unstable();
+        let backs = positions.into_iter().map(|at| Move {
+            partition: held[at],
+            from: to,
+            to: from,
+        });
+        let allowed = backs.filter(|it| placement.keeps_topic(*it) && placement.keeps_racks(*it));
+        allowed.map(|it| it.partition).collect()
+    }
+
     /// The allowed moves back that are closest to the ideal size, from below and from above.
-    fn partners(&self, there: Move) -> [Option<Move>; 2] {
+    fn partners(&self, there: Move, candidates: &[usize]) -> [Option<Move>; 2] {
         let Self {
             placement,
             from,
@@ -143,7 +165,7 @@ impl Search<'_> {
             from: to,
             to: from,
         };
-        let (below, above) = self.around(&self.movable[to], given.bytes - self.gap() / 2);
+        let (below, above) = self.around(candidates, given.bytes - self.gap() / 2);
         [
             below.iter().rev().map(back).find(is_allowed),
             above.iter().map(back).find(is_allowed),

@@ -239,7 +239,7 @@ impl Placement {
     }
 }
 
-/// The limit of a topic is its average and a tenth, which leaves room to even out bytes. It is
+/// The limit of a topic is its average and 30 %, which leaves room to even out bytes. It is
 /// never below what Kafka's placement gives a broker, since a new topic should need no move.
 fn topic_limits(topics: usize, partitions: &[Replicas], brokers: usize) -> Vec<usize> {
     let mut sizes = vec![(0_usize, 0); topics];
@@ -251,7 +251,7 @@ fn topic_limits(topics: usize, partitions: &[Replicas], brokers: usize) -> Vec<u
     let brokers = brokers.max(1);
     let limit = |(count, factor): (usize, usize)| {
         let striped = factor * count.div_ceil(brokers);
-        striped.max((11 * count * factor).div_ceil(10 * brokers))
+        striped.max((13 * count * factor).div_ceil(10 * brokers))
     };
     sizes.into_iter().map(limit).collect()
 }
