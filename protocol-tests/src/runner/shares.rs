@@ -66,6 +66,8 @@ const SHARES: &[(&str, Share)] = &[
     ("the_data_tools_find_their_brokers_in_a_cluster_that_loses_one", Share::None),
     ("built_in_cluster_tools_match_kafka", Share::None),
     ("top_and_capacity_read_a_cluster", Share::None),
+    ("clients_see_no_error_while_brokers_are_added_and_drained", Share::OneCore),
+    ("balance_moves_replicas", Share::None),
     ("reported_group_bugs_are_absent", Share::None),
     ("reported_transaction_bugs_are_absent", Share::None),
 ];

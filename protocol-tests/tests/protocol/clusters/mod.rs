@@ -1,5 +1,6 @@
 //! Several nodes: the quorum, replication, failures, and nodes of Apache Kafka.
 
+mod balance_moves_replicas;
 mod brokers_are_fenced_only_on_proof;
 mod cluster_tools_match_kafka;
 mod clusters_lose_nothing_under_load;
