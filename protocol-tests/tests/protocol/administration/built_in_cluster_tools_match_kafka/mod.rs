@@ -5,3 +5,4 @@ mod quorum;
 mod replicas;
 mod scripts;
 mod session;
+mod voters;
