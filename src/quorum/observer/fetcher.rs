@@ -46,6 +46,8 @@ pub(crate) struct Observer<C> {
     failures: u32,
     has_fetched: bool,
     has_logged_leader: bool,
+    /// Whether a redirection uses the address in the response although the options have one.
+    distrusts_options: bool,
     denial: NodeDenialLog,
 }
 
@@ -59,6 +61,7 @@ impl<C: LogCopy> Observer<C> {
             failures: 0,
             has_fetched: false,
             has_logged_leader: false,
+            distrusts_options: false,
             denial: NodeDenialLog::default(),
         }
     }
@@ -80,6 +83,10 @@ impl<C: LogCopy> Observer<C> {
                 },
                 None,
             );
+            if was_redirected && matches!(interruption, FetchInterruption::Connection(_)) {
+                // Only a voter that the log records can have moved without a change of the options.
+                self.distrusts_options = !self.distrusts_options && self.shared.kraft_version() > 0;
+            }
             match interruption {
                 FetchInterruption::Fault(fault) => return fault,
                 FetchInterruption::Refused(ErrorCode::InconsistentClusterId)
@@ -215,7 +222,9 @@ impl<C: LogCopy> Observer<C> {
             let (host, port) = (endpoint.host.to_string(), endpoint.port.try_into().ok()?);
             Some(HostAndPort { host, port })
         };
-        let known = configured.or_else(reported);
+        let known = configured
+            .filter(|_| !self.distrusts_options)
+            .or_else(reported);
         known.or_else(|| self.shared.voter_address(leader))
     }
 
