@@ -6,13 +6,15 @@
 //! - `transport`: openraft's network
 //! - `runtime`: openraft's async runtime
 //! - `journal`: proposes the appends of the controller
-//! - `voter_requests`: checks and executes the requests of other voters
+//! - `admission`: checks the requests of other voters
+//! - `voter_requests`: executes them
 //! - `fetching`: gets the log without appends of a leader
 //! - `elections`: performs the actions of `election/`
 //! - `conversions`: between the messages of voters and openraft's types
 //! - `errors`: between faults and openraft's errors
 //! - `voter`: starts openraft and these parts, and publishes the leader
 
+mod admission;
 mod conversions;
 pub(super) mod elections;
 pub(super) mod entry;

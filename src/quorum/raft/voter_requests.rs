@@ -1,4 +1,4 @@
-//! Checks and executes the requests of other voters, one after the other on the quorum's thread.
+//! Executes the requests of other voters, one after the other on the quorum's thread.
 //! openraft and the log store trust their input, so nothing reaches them unchecked.
 
 use std::net::SocketAddr;
@@ -11,11 +11,12 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{info, warn};
 
+use super::admission;
 use super::elections::Elections;
 use super::entry::{Entry, EntryContent, RaftTypes, log_id};
 use super::errors::consensus_fault;
 use super::state_machine::raft_snapshot;
-use crate::base::{NodeId, Uuid};
+use crate::base::NodeId;
 use crate::protocol::records::batch::Batches;
 use crate::quorum::election::action::ResignationCause;
 use crate::quorum::fault::{Fault, IoContext};
@@ -93,7 +94,7 @@ impl VoterRequests<'_> {
         message: &[u8],
         connection: watch::Receiver<()>,
     ) -> Result<Bytes, RejectedRequest> {
-        match self.decode_and_check(message)? {
+        match admission::decode_and_check(self.shared, message)? {
             VoterRequest::Append(append) => self.append(append, connection).await,
             VoterRequest::Vote(vote) => self.vote(&vote).await,
             VoterRequest::Install(install) => self.install(&install).await,
@@ -127,7 +128,7 @@ impl VoterRequests<'_> {
         request: &VoterRequest,
         is_complete: bool,
     ) -> Result<i32, RejectedRequest> {
-        self.check_content(request)?;
+        admission::check_content(self.shared, request)?;
         let (leader, own) = match request {
             VoterRequest::Append(append) => match self.append_entries(append).await? {
                 AppendEntriesResponse::Success => (&append.vote, append.vote.clone()),
@@ -168,93 +169,6 @@ impl VoterRequests<'_> {
         if sender != self.shared.settings.node_id {
             let addresses = &self.shared.addresses;
             addresses.send_if_modified(|learned| learned.announce(sender, endpoints));
-        }
-    }
-
-    fn decode_and_check(&self, message: &[u8]) -> Result<VoterRequest, RejectedRequest> {
-        let request = VoterRequest::decode(message)?;
-        self.check_parties(&request)?;
-        self.check_content(&request)?;
-        Ok(request)
-    }
-
-    fn check_content(&self, request: &VoterRequest) -> Result<(), RejectedRequest> {
-        self.check_origin(request)?;
-        if !request.has_possible_numbers() {
-            return Err(RejectedRequest::Invalid(
-                "its epochs and offsets contradict each other",
-            ));
-        }
-        let log = self.shared.log.lock();
-        let mut positions = request.log_positions().into_iter();
-        if let Some(position) = positions.find(|position| !position.is_consistent_with(&log)) {
-            return Err(RejectedRequest::Offsets {
-                index: position.index,
-                theirs: position.end_offset,
-            });
-        }
-        Ok(())
-    }
-
-    fn check_origin(&self, request: &VoterRequest) -> Result<(), RejectedRequest> {
-        let origin = request.header().log_origin();
-        let mut state = self.shared.voter_state.lock();
-        if origin.conflicts_with(state.origin()) {
-            return Err(RejectedRequest::Origin);
-        }
-        // An empty voter knows no origin, and needs the responses to its pre-votes.
-        if state.eligibility().is_given_up(origin) && !matches!(request, VoterRequest::PreVote(_)) {
-            return Err(RejectedRequest::Rebuilt);
-        }
-        Ok(state.origin_seen(origin)?)
-    }
-
-    /// Checks that the request is meant for this voter, and comes from another one of its quorum.
-    fn check_parties(&self, request: &VoterRequest) -> Result<(), RejectedRequest> {
-        let (theirs, ours) = (request.cluster_id(), &self.shared.settings.cluster_id);
-        if theirs != ours {
-            let (theirs, ours) = (theirs.chars().take(64).collect(), ours.clone());
-            return Err(RejectedRequest::Cluster { theirs, ours });
-        }
-        let (header, actual) = (request.header(), self.shared.settings.node_id.0);
-        let (ours, is_voter) = (self.shared.voter_ids(), self.shared.is_voter());
-        // Earlier releases send no header.
-        if *header != RequestHeader::default() {
-            if header.receiver != actual {
-                let meant = header.receiver;
-                return Err(RejectedRequest::Receiver { meant, actual });
-            }
-            // Voters in the log may have changed, and the leader then sends the newer ones.
-            let log = self.shared.log.lock();
-            let are_in_log = log.voter_history().newest().from_records && log.end_offset() > 0;
-            if header.voters != ours && !are_in_log && is_voter {
-                let theirs = header.voters.iter().copied().take(64).collect();
-                return Err(RejectedRequest::Voters { theirs, ours });
-            }
-        }
-        self.check_directory(header)?;
-        // The sender may have become a voter by a record that this log lacks. A leader probes its
-        // own address.
-        let sender = request.sender();
-        let may_be_voter = ours.contains(&sender) || !is_voter || self.shared.kraft_version() > 0;
-        let is_probe = matches!(request, VoterRequest::PreVote(it) if it.is_probe);
-        match (sender >= 0 && sender != actual && may_be_voter) || is_probe {
-            true => Ok(()),
-            false => Err(RejectedRequest::NotVoter(sender)),
-        }
-    }
-
-    /// A controller acts as a voter for a sender whose log names its directory, even if its own log
-    /// does not yet. It never stands in for another directory with its id.
-    fn check_directory(&self, header: &RequestHeader) -> Result<(), RejectedRequest> {
-        let meant = header.recorded_directory;
-        let is_meant_by_id =
-            meant == Uuid::ZERO || !self.shared.voter_state.lock().is_bound_to_directory();
-        match meant == self.shared.settings.directory_id.0
-            || (is_meant_by_id && self.shared.is_voter())
-        {
-            true => Ok(()),
-            false => Err(RejectedRequest::Observer),
         }
     }
 
@@ -500,7 +414,7 @@ impl VoterRequests<'_> {
                 return Err(RejectedRequest::Invalid("its checksum is wrong"));
             }
             Reassembled::Whole(message) => {
-                let request = self.decode_and_check(&message)?;
+                let request = admission::decode_and_check(self.shared, &message)?;
                 drop(message);
                 response.response = match request {
                     VoterRequest::Append(append) => self.append(append, connection).await?,

@@ -1,0 +1,97 @@
+//! Decides whether a request is meant for this controller and belongs to its quorum.
+
+use crate::base::Uuid;
+use crate::quorum::rpc::rejection::RejectedRequest;
+use crate::quorum::rpc::wire::{RequestHeader, VoterRequest};
+use crate::quorum::shared::Shared;
+
+pub(super) fn decode_and_check(
+    shared: &Shared,
+    message: &[u8],
+) -> Result<VoterRequest, RejectedRequest> {
+    let request = VoterRequest::decode(message)?;
+    check_parties(shared, &request)?;
+    check_content(shared, &request)?;
+    Ok(request)
+}
+
+/// Checks that the request belongs to the history of this log.
+pub(super) fn check_content(
+    shared: &Shared,
+    request: &VoterRequest,
+) -> Result<(), RejectedRequest> {
+    check_origin(shared, request)?;
+    if !request.has_possible_numbers() {
+        return Err(RejectedRequest::Invalid(
+            "its epochs and offsets contradict each other",
+        ));
+    }
+    let log = shared.log.lock();
+    let mut positions = request.log_positions().into_iter();
+    if let Some(position) = positions.find(|position| !position.is_consistent_with(&log)) {
+        return Err(RejectedRequest::Offsets {
+            index: position.index,
+            theirs: position.end_offset,
+        });
+    }
+    Ok(())
+}
+
+fn check_origin(shared: &Shared, request: &VoterRequest) -> Result<(), RejectedRequest> {
+    let origin = request.header().log_origin();
+    let mut state = shared.voter_state.lock();
+    if origin.conflicts_with(state.origin()) {
+        return Err(RejectedRequest::Origin);
+    }
+    // An empty voter knows no origin, and needs the responses to its pre-votes.
+    if state.eligibility().is_given_up(origin) && !matches!(request, VoterRequest::PreVote(_)) {
+        return Err(RejectedRequest::Rebuilt);
+    }
+    Ok(state.origin_seen(origin)?)
+}
+
+/// Checks that the request is meant for this voter, and comes from another one of its quorum.
+fn check_parties(shared: &Shared, request: &VoterRequest) -> Result<(), RejectedRequest> {
+    let (theirs, ours) = (request.cluster_id(), &shared.settings.cluster_id);
+    if theirs != ours {
+        let (theirs, ours) = (theirs.chars().take(64).collect(), ours.clone());
+        return Err(RejectedRequest::Cluster { theirs, ours });
+    }
+    let (header, actual) = (request.header(), shared.settings.node_id.0);
+    let (ours, is_voter) = (shared.voter_ids(), shared.is_voter());
+    // Earlier releases send no header.
+    if *header != RequestHeader::default() {
+        if header.receiver != actual {
+            let meant = header.receiver;
+            return Err(RejectedRequest::Receiver { meant, actual });
+        }
+        // Voters in the log may have changed, and the leader then sends the newer ones.
+        let log = shared.log.lock();
+        let are_in_log = log.voter_history().newest().from_records && log.end_offset() > 0;
+        if header.voters != ours && !are_in_log && is_voter {
+            let theirs = header.voters.iter().copied().take(64).collect();
+            return Err(RejectedRequest::Voters { theirs, ours });
+        }
+    }
+    check_directory(shared, header)?;
+    // The sender may have become a voter by a record that this log lacks. A leader probes its
+    // own address.
+    let sender = request.sender();
+    let may_be_voter = ours.contains(&sender) || !is_voter || shared.kraft_version() > 0;
+    let is_probe = matches!(request, VoterRequest::PreVote(it) if it.is_probe);
+    match (sender >= 0 && sender != actual && may_be_voter) || is_probe {
+        true => Ok(()),
+        false => Err(RejectedRequest::NotVoter(sender)),
+    }
+}
+
+/// A controller acts as a voter for a sender whose log names its directory, even if its own log
+/// does not yet. It never stands in for another directory with its id.
+fn check_directory(shared: &Shared, header: &RequestHeader) -> Result<(), RejectedRequest> {
+    let meant = header.recorded_directory;
+    let is_meant_by_id = meant == Uuid::ZERO || !shared.voter_state.lock().is_bound_to_directory();
+    match meant == shared.settings.directory_id.0 || (is_meant_by_id && shared.is_voter()) {
+        true => Ok(()),
+        false => Err(RejectedRequest::Observer),
+    }
+}
