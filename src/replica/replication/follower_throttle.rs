@@ -29,6 +29,7 @@ pub(super) struct Place {
     turn_ended: Option<Instant>,
     pub(super) key: PartitionKey,
     was_passed_over: bool,
+    batch_bytes: usize,
 }
 
 /// The state of one followed partition.
@@ -77,6 +78,7 @@ impl FollowerThrottle {
             turn_ended: self.turn_ended,
             key,
             was_passed_over: self.was_passed_over,
+            batch_bytes: self.batch_bytes,
         }
     }
 
@@ -115,7 +117,9 @@ pub(super) fn choose(waiting: &mut Vec<Place>, granted: usize, settings: &FetchS
     }
     let size = |bytes: i32| usize::try_from(bytes).unwrap_or(0).max(1);
     // Only the first partition with records gets a batch that exceeds its limit.
-    let count = match waiting.iter().min().is_some_and(|it| it.was_passed_over) {
+    let goes_alone =
+        |it: &Place| it.was_passed_over || it.batch_bytes > size(settings.partition_bytes_max);
+    let count = match waiting.iter().min().is_some_and(goes_alone) {
         true => 1,
         false => granted
             .min(size(settings.response_bytes_max))
@@ -140,8 +144,8 @@ mod tests {
         follower: NodeId(2),
         broker_epoch: 7,
         min_bytes: 1,
-        response_bytes_max: 200,
-        partition_bytes_max: 100,
+        response_bytes_max: 2000,
+        partition_bytes_max: 1000,
     };
 
     /// The partitions of the next request.
@@ -170,7 +174,7 @@ mod tests {
     #[test]
     fn partitions_share_a_large_grant_but_one_that_got_nothing_goes_alone() {
         let (mut partitions, mut now) = (<[FollowerThrottle; 3]>::default(), clock::now());
-        let turns = [(1, 0), (100, 1), (999, 0), (101, 2), (usize::MAX, 1)];
+        let turns = [(1, 0), (1000, 1), (9999, 0), (1001, 2), (usize::MAX, 1)];
         let requests = turns.map(|(granted, served)| {
             let chosen = request(&mut partitions, granted, now);
             now += TURN / 10;
@@ -178,6 +182,16 @@ mod tests {
             chosen
         });
         assert_eq!(requests, [&[0][..], &[1], &[0, 2], &[2], &[0, 1, 2]]);
+    }
+
+    #[test]
+    fn partitions_whose_batches_exceed_the_fetch_size_go_one_by_one() {
+        let (mut partitions, mut now) = (<[FollowerThrottle; 2]>::default(), clock::now());
+        for (granted, next) in [(1, 0), (1, 1), (9999, 0), (9999, 1)] {
+            assert_eq!(request(&mut partitions, granted, now), [next]);
+            now += TURN / 10;
+            partitions[next].record_response(&response(99, &batch(1, 1500)), now);
+        }
     }
 
     #[test]

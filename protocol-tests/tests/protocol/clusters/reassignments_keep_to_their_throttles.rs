@@ -67,6 +67,8 @@ fn throttles_hold_against_a_broker_of_apache_kafka() {
 
 #[test]
 fn the_stock_tool_throttles_cancels_and_speeds_up_a_move() {
+    // At a rate of 1, Apache Kafka does not begin the copy while a follower is in sync.
+    skip_unless_barnabas!();
     let mut tools = StockTools::start();
     let cluster = Cluster::start_three_brokers(&[PATIENT, &[SMALL_FETCHES]].concat());
     cluster.create_topic_on("t", &[&[1, 2]], &[]);
