@@ -20,6 +20,7 @@ use std::time::Duration;
 use kafka_protocol::messages::OffsetFetchRequest;
 
 use crate::cluster::Cluster;
+use crate::log_dirs::paths_in;
 use crate::process::RunningProgram;
 use crate::tools::{
     read_with_kcat, start_go_client_at, start_java_source_at, start_python_script_at,
@@ -41,10 +42,18 @@ impl CheckedLoad {
     /// Creates the topics, starts the clients, and waits until they write and read.
     #[track_caller]
     pub fn start(cluster: &Cluster) -> Self {
+        Self::start_with(cluster, 3, &[("min.insync.replicas", "2")])
+    }
+
+    /// The same with another replication factor and other options of the topics.
+    #[track_caller]
+    pub fn start_with(cluster: &Cluster, replicas: i16, options: &[(&str, &str)]) -> Self {
         for topic in TOPICS {
-            cluster.create_topic(topic, PARTITIONS.into(), 3, &[("min.insync.replicas", "2")]);
+            cluster.create_topic(topic, PARTITIONS.into(), replicas, options);
         }
-        let (bootstrap, partitions) = (cluster.bootstrap(), PARTITIONS.to_string());
+        let running = cluster.running_brokers().into_iter();
+        let addresses: Vec<_> = running.map(|id| cluster.node(id).bootstrap()).collect();
+        let (bootstrap, partitions) = (addresses.join(","), PARTITIONS.to_string());
         let [java, librdkafka, franz_go] = TOPICS;
         let java = start_java_source_at("CheckedLoad.java", &bootstrap, &[java, &partitions]);
         // Java compiles its program first, which takes much longer beside the load of the others.
@@ -83,6 +92,13 @@ impl CheckedLoad {
                 }
             }
         }
+    }
+
+    /// The errors that clients have reported so far, with repetitions.
+    pub fn errors(&self) -> Vec<String> {
+        let clients = self.clients.iter().zip(TOPICS);
+        let errors = clients.flat_map(|(client, topic)| errors_of(topic, client));
+        errors.collect()
     }
 
     /// Waits until all replicas of the records and of the committed offsets are in sync.
@@ -129,13 +145,13 @@ impl CheckedLoad {
             println!(
                 "{topic}: {sent} records were acknowledged, stored once in order, and consumed"
             );
-            errors.extend(errors_of(topic, client));
+            errors.extend(BTreeSet::from_iter(errors_of(topic, client)));
         }
         errors
     }
 }
 
-fn errors_of(topic: &str, client: &RunningProgram) -> BTreeSet<String> {
+fn errors_of(topic: &str, client: &RunningProgram) -> Vec<String> {
     let error = |line: &String| Some(format!("{topic}: {}", line.strip_prefix("error ")?));
     client.lines().iter().filter_map(error).collect()
 }
@@ -146,7 +162,10 @@ fn numbers(topic: &str, lines: &[String], event: &str) -> BTreeSet<u64> {
         let (place, number) = line.strip_prefix(event)?.rsplit_once(' ')?;
         let (number, partitions) = (number.parse::<u64>().ok()?, u64::from(PARTITIONS));
         let expected = format!("{} {}", number % partitions, number / partitions);
-        assert_eq!(place, expected, "partition and offset in {topic}: {line}");
+        // librdkafka has no offsets for a batch that only the response to a later one has confirmed.
+        if event != "acked " || place != format!("{} None", number % partitions) {
+            assert_eq!(place, expected, "partition and offset in {topic}: {line}");
+        }
         Some(number)
     };
     lines.iter().filter_map(number).collect()
@@ -164,8 +183,10 @@ fn committed_records(cluster: &Cluster, group: &str) -> Option<usize> {
     })
 }
 
-fn check_replicas(cluster: &Cluster, topic: &str) {
+/// Waits until all replicas of each partition of a topic have the same bytes.
+pub fn check_replicas(cluster: &Cluster, topic: &str) {
     let states = cluster.wait_for_partitions(topic, |_| true);
+    let mut bytes = 0;
     for (partition, state) in states.iter().enumerate() {
         let name = format!("{topic}-{partition}");
         let log = |id: &i32| read_log(&cluster.node(*id).log_dir().join(&name));
@@ -181,13 +202,15 @@ fn check_replicas(cluster: &Cluster, topic: &str) {
                     == 1
             },
         );
+        bytes += log(&state.leader).len();
     }
+    assert!(bytes > 0, "no replica of {topic} was found");
 }
 
 /// The content of all segments of a replica.
 fn read_log(directory: &Path) -> Vec<u8> {
-    let entries = fs::read_dir(directory).expect("the replica exists");
-    let mut paths: BTreeSet<_> = entries.flatten().map(|entry| entry.path()).collect();
+    // A partition of an internal topic has no directory before its first record.
+    let mut paths = BTreeSet::from_iter(paths_in(directory));
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "log"));
     let read = |path| fs::read(path).expect("no segment is deleted");
     paths.iter().flat_map(read).collect()

@@ -22,6 +22,8 @@ const SHARES: &[(&str, Share)] = &[
     ("under_a_barnabas_controller", Share::None),
     ("mixed_clusters_replicate_both_ways", Share::OneCore),
     ("clusters_lose_nothing_under_load", Share::OneCore),
+    ("clusters_change_under_load", Share::OneCore),
+    ("the_commands_of_the_page_work", Share::None),
     ("a_gated_rolling_restart_causes_no_error", Share::OneCore),
     ("health_checks_gate_restarts", Share::None),
     ("health_checks_describe_the_node", Share::None),

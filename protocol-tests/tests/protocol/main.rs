@@ -10,6 +10,7 @@ mod groups;
 mod installation;
 mod monitoring;
 mod operations;
+mod procedures;
 mod requests;
 mod security;
 mod storage;

@@ -1,0 +1,7 @@
+//! The procedures of `docs/procedures.md`, run from the text of that page.
+
+mod clusters_change_under_load;
+mod machines;
+mod page;
+mod steps;
+mod the_commands_of_the_page_work;
