@@ -387,6 +387,31 @@ fn an_interrupted_run_goes_on_and_leaves_other_throttles_alone() {
 }
 
 #[test]
+fn a_move_under_wildcard_lists_keeps_its_rates_while_it_runs() {
+    let mut cluster = prepare(
+        &[Roles::Both, Roles::Broker],
+        &[("broker.session.timeout.ms", "60000")],
+    );
+    cluster.start_all();
+    fill(&cluster, "a", &[1]);
+    for side in ["leader", "follower"] {
+        let name = format!("{side}.replication.throttled.replicas");
+        set_option(&mut cluster.connect(1), "a", &name, "*");
+    }
+    let lists = ["a follower.replicas=*", "a leader.replicas=*"];
+    wait_for_throttles(&cluster, &lists);
+
+    let balance = start(&cluster, &format!("--drain 1 {SLOWLY}"));
+    wait_until_moving(&cluster, &["a"]);
+    balance.signal(Signal::SIGINT);
+    expect_end(&balance, 130, "Interrupted.");
+    run(&cluster, "--cancel --execute", 0, "keep their throttles");
+
+    run(&cluster, "--drain 1 --execute", 0, "No replica is left");
+    wait_for_throttles(&cluster, &lists);
+}
+
+#[test]
 fn a_move_that_cannot_end_is_reported_and_goes_elsewhere() {
     let mut cluster = Cluster::start_three_brokers(QUICK_FAILOVER);
     fill(&cluster, "a", &[1]);

@@ -18,6 +18,8 @@ type Lists = [BTreeSet<(i32, i32)>; 2];
 pub(super) struct Throttles {
     /// The entries of each topic that has some, or may have.
     lists: BTreeMap<String, Lists>,
+    /// The topics with `*` in both lists, whose moves are throttled without entries.
+    wildcards: BTreeSet<String>,
     /// The topics whose last change has an unknown outcome.
     uncertain: BTreeSet<String>,
     /// The brokers to which this run has sent a rate, and whether they have confirmed it.
@@ -29,6 +31,12 @@ impl Throttles {
     pub(super) async fn take_over(admin: &mut Admin) -> Result<Self, Failure> {
         let topics = admin.topic_names().await?;
         let options = admin.options(Owner::Topics, &topics, LISTS).await?;
+        let mut wildcards = BTreeSet::new();
+        for (topic, values) in &options {
+            if values.iter().all(|it| entries(it.as_deref()).eq(["*"])) {
+                wildcards.insert(topic.clone());
+            }
+        }
         let lists = options.into_iter().map(|(topic, values)| {
             (
                 topic,
@@ -39,6 +47,7 @@ impl Throttles {
             lists: lists
                 .filter(|(_, lists)| *lists != Lists::default())
                 .collect(),
+            wildcards,
             ..Self::default()
         })
     }
@@ -85,7 +94,8 @@ impl Throttles {
         let running = admin.reassignments().await?;
         self.write_lists(admin, self.lists_where(|key| running.contains_key(key)))
             .await?;
-        if !self.lists.is_empty() {
+        let needs_rates = running.keys().any(|key| self.wildcards.contains(&key.0));
+        if needs_rates || !self.lists.is_empty() {
             return Ok(vec![
                 "The moves that are still running keep their throttles.".to_owned(),
             ]);
