@@ -83,7 +83,7 @@ pub(crate) use stats::QuorumCounts;
 pub(crate) use storage::snapshot::{
     SnapshotId, read_bootstrap_records, write_bootstrap_records, write_initial_voters,
 };
-pub(crate) use storage::stored_voters::{StoredVoters, VoterIds};
+pub(crate) use storage::stored_voters::{StoredVoters, VoterIds, is_log_of_controller};
 pub(crate) use view::{QuorumDescription, QuorumPosition, QuorumView};
 
 /// The running quorum of this node.

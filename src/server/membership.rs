@@ -74,8 +74,8 @@ pub(crate) enum Fault {
     #[error(
         "the metadata log of this node belongs to a cluster with the voters {}, and node {node} is \
          not among them, but process.roles makes it a controller{}. Restore process.roles=broker. \
-         To become a voter, it needs a controller listener and controller.quorum.bootstrap.servers \
-         in place of controller.quorum.voters.",
+         To become a voter, it needs a controller listener and other controllers in \
+         controller.quorum.bootstrap.servers, and no controller.quorum.voters.",
         list(.stored), likely_cause(.cause)
     )]
     BrokerAsVoter {
@@ -127,22 +127,31 @@ pub(super) fn expected_voters(config: &BrokerConfig) -> Option<VoterIds> {
     is_unreachable.then(|| [NodeId(config.node_id)].into())
 }
 
-/// Decides the membership of a node. `was_formatted` is true if `format` has prepared its directory.
+/// What the small files of a metadata directory show about its past.
+#[derive(Clone, Copy, Default)]
+pub(super) struct DirectoryMarks {
+    /// Whether `format` has prepared the directory.
+    pub(super) was_formatted: bool,
+    /// Whether its log was last written by one of several controllers.
+    pub(super) was_controller: bool,
+}
+
+/// Decides the membership of a node.
 pub(super) fn decide(
     config: &BrokerConfig,
     stored: &StoredVoters,
-    was_formatted: bool,
+    marks: DirectoryMarks,
 ) -> Result<Membership, Fault> {
     if !config.roles.controller {
         check_broker(config, stored)?;
         return Ok(Membership::Member);
     }
     check_own_address(config)?;
-    if is_observer(config, stored) {
+    if is_observer(config, stored, marks) {
         return Ok(Membership::Member);
     }
     let voters = match stored {
-        StoredVoters::EmptyLog => first_voters(config, was_formatted)?,
+        StoredVoters::EmptyLog => first_voters(config, marks.was_formatted)?,
         StoredVoters::Observed => {
             return Err(Fault::FormerObserver(misspelling(config)));
         }
@@ -191,7 +200,7 @@ pub(super) fn decide(
 }
 
 /// Whether a controller is no voter, and has what it needs to follow a quorum and to be added to it.
-fn is_observer(config: &BrokerConfig, stored: &StoredVoters) -> bool {
+fn is_observer(config: &BrokerConfig, stored: &StoredVoters, marks: DirectoryMarks) -> bool {
     let node = NodeId(config.node_id);
     let mut servers = config.bootstrap_controllers();
     let is_found_by_servers = config.voters.is_empty()
@@ -201,8 +210,11 @@ fn is_observer(config: &BrokerConfig, stored: &StoredVoters) -> bool {
         && match stored {
             StoredVoters::EmptyLog => is_found_by_servers && config.initial_controller_count() < 2,
             StoredVoters::Observed => is_found_by_servers,
-            // The log has the addresses of the voters.
-            StoredVoters::Recorded(voters) => !voters.contains(&node),
+            // A controller keeps its log, which has the addresses of the voters. A broker begins
+            // again with an empty one, and must not then take itself for the only voter.
+            StoredVoters::Recorded(voters) => {
+                (marks.was_controller || is_found_by_servers) && !voters.contains(&node)
+            }
             StoredVoters::Configured { voters, .. } | StoredVoters::Registered(voters) => {
                 is_found_by_servers && !voters.contains(&node)
             }
@@ -375,7 +387,7 @@ mod tests {
     fn start(options: &[&str], stored: &StoredVoters) -> Result<Membership, Fault> {
         let pairs = parse_pairs(&options.join(" ").replace(' ', "\n"));
         let (config, _) = BrokerConfig::from_properties(&pairs).unwrap();
-        decide(&config, stored, false)
+        decide(&config, stored, DirectoryMarks::default())
     }
 
     #[track_caller]
@@ -435,7 +447,10 @@ mod tests {
     #[test]
     fn recorded_voters_take_precedence_over_an_outdated_list() {
         assert_eq!(start(&[LISTENS, ONE], &Recorded(ids(&[1, 2]))), Ok(Member));
-        assert_eq!(start(&[LISTENS, THREE], &Recorded(ids(&[2]))), Ok(Member));
+        assert_eq!(
+            start(&[LISTENS, THREE], &Recorded(ids(&[1, 2]))),
+            Ok(Member)
+        );
         assert_eq!(start(&[BROKER, ONE], &Recorded(ids(&[2, 3]))), Ok(Member));
     }
 
@@ -445,7 +460,13 @@ mod tests {
             assert_eq!(start(&[LISTENS, SERVERS], &stored), Ok(Member));
         }
         assert_refused(&[LISTENS, OWN_SERVER], &Observed, "has observed");
-        assert_refused(&[], &Recorded(ids(&[2])), "Restore process.roles=broker");
+        for options in [&[][..], &[LISTENS, ONE], &[LISTENS, OWN_SERVER]] {
+            assert_refused(
+                options,
+                &Recorded(ids(&[2])),
+                "Restore process.roles=broker",
+            );
+        }
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 use tracing::{info, warn};
 
-use super::membership::{self, likely_cause};
+use super::membership::{self, DirectoryMarks, likely_cause};
 use crate::config::origin::unexpanded_part;
 use crate::config::spelling::Misspelling;
 use crate::config::{BrokerConfig, Membership};
@@ -170,7 +170,11 @@ pub(super) fn check(config: &BrokerConfig) -> Result<StartPlan, Fault> {
         true => quorum::read_bootstrap_records(Disk, &metadata_dir)?,
         false => None,
     };
-    let membership = membership::decide(config, &stored, bootstrap_records.is_some())?;
+    let marks = DirectoryMarks {
+        was_formatted: bootstrap_records.is_some(),
+        was_controller: quorum::is_log_of_controller(Disk, &metadata_dir),
+    };
+    let membership = membership::decide(config, &stored, marks)?;
     if stored == StoredVoters::EmptyLog && membership == Membership::Alone {
         found.check_no_zookeeper_data()?;
     }

@@ -55,7 +55,7 @@ pub(crate) fn open(settings: &Settings, disk: Disk) -> Result<OpenedLog, Fault> 
     let is_of_broker = !is_listed && log.end_offset() > 0 && !VoterFile::exists(disk, &dir);
     if settings.is_controller && is_of_broker {
         drop(log);
-        discard_copy_of_broker(disk, settings, &dir)?;
+        set_copy_of_broker_aside(disk, settings, &dir)?;
         return open(settings, disk);
     }
     if log.members().nodes().count() > 1 || !is_listed {
@@ -88,20 +88,27 @@ pub(crate) fn open(settings: &Settings, disk: Disk) -> Result<OpenedLog, Fault> 
     })
 }
 
-/// Deletes the log of a broker that has become a controller. It has only what the voters have, and
-/// lacks their Raft indexes. The new name is that of a partition that the next start would delete.
-fn discard_copy_of_broker(disk: Disk, settings: &Settings, dir: &Path) -> Result<(), Fault> {
-    info!("this node has been a broker; as a controller it copies the metadata log again");
-    let discarded = with_suffix(dir, &format!(".{:032x}-delete", 0));
-    if disk.exists(&discarded) {
-        disk.remove_dir_all(&discarded)
-            .context("remove", &discarded)?;
+/// Moves the log of a broker that has become a controller into a directory within a new `dir`. It
+/// lacks the Raft indexes of the voters, but may be the last copy for a rebuild.
+fn set_copy_of_broker_aside(disk: Disk, settings: &Settings, dir: &Path) -> Result<(), Fault> {
+    // After a crash, a broker takes this name for that of a deleted partition.
+    let moving = with_suffix(dir, &format!(".{:032x}-delete", 0));
+    if disk.exists(&moving) {
+        disk.remove_dir_all(&moving).context("remove", &moving)?;
     }
-    disk.rename(dir, &discarded).context("move", dir)?;
-    disk.sync_dir(&settings.dir)
-        .context("sync", &settings.dir)?;
-    disk.remove_dir_all(&discarded)
-        .context("remove", &discarded)
+    disk.rename(dir, &moving).context("move", dir)?;
+    let former = dir.join("copy-of-broker");
+    disk.create_dir_all(&former).context("create", &former)?;
+    let moved = disk.rename(&moving, &former.join(PARTITION_DIR));
+    moved.context("move", &moving)?;
+    for changed in [&former, dir, &settings.dir] {
+        disk.sync_dir(changed).context("sync", changed)?;
+    }
+    info!(
+        former = %former.display(),
+        "this node has been a broker; as a controller it copies the metadata log again"
+    );
+    Ok(())
 }
 
 /// Writes `partition.metadata` without a sync; an empty file is rewritten at the next start.

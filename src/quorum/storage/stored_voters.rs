@@ -91,6 +91,11 @@ impl StoredVoters {
     }
 }
 
+/// Whether one of several controllers has last written the metadata log in `metadata_dir`.
+pub(crate) fn is_log_of_controller(disk: Disk, metadata_dir: &Path) -> bool {
+    VoterFile::exists(disk, &metadata_dir.join(PARTITION_DIR))
+}
+
 /// What the newest snapshot and the segments that a start loads contain about the voters.
 #[derive(Default)]
 struct LogSummary {

@@ -403,6 +403,8 @@ fn a_broker_becomes_a_voter_and_a_voter_a_broker() {
         cluster.stop(new);
         cluster.set_roles(new, Roles::Both);
         cluster.restart(new);
+        let former_copy = "__cluster_metadata-0/copy-of-broker/__cluster_metadata-0";
+        assert!(cluster.node(new).log_dir().join(former_copy).exists());
         cluster.add_voter(new);
         cluster.remove_voter(former);
         cluster.node(former).wait_for_log("is no voter any more");
