@@ -10,9 +10,24 @@ pub(super) fn decode_and_check(
     message: &[u8],
 ) -> Result<VoterRequest, RejectedRequest> {
     let request = VoterRequest::decode(message)?;
+    join_rebuilt_quorum(shared, &request)?;
     check_parties(shared, &request)?;
     check_content(shared, &request)?;
     Ok(request)
+}
+
+/// Makes an observer with a replaced disk a voter if its options list it in a rebuilt quorum. No
+/// leader could add it, since that quorum may need it for a majority.
+fn join_rebuilt_quorum(shared: &Shared, request: &VoterRequest) -> Result<(), RejectedRequest> {
+    let (settings, header) = (&shared.settings, request.header());
+    let is_for_this_voter = request.cluster_id() == settings.cluster_id
+        && header.receiver == settings.node_id.0
+        && settings.voters.contains(&settings.node_id);
+    if is_for_this_voter && header.rebuilds > shared.voter_state.lock().origin().rebuilds {
+        shared.voter_state.lock().unbind()?;
+        shared.publish_voters(&shared.log.lock());
+    }
+    Ok(())
 }
 
 /// Checks that the request belongs to the history of this log.

@@ -195,6 +195,14 @@ impl VoterState {
         self.stored.is_bound_to_directory
     }
 
+    /// Lets this controller count by its id again, because a rebuild has chosen the voters anew.
+    pub(crate) fn unbind(&mut self) -> Result<(), Fault> {
+        self.store(VoterFile {
+            is_bound_to_directory: false,
+            ..self.stored
+        })
+    }
+
     /// Binds this controller to its directory once the committed voters name that, or lack its id.
     fn update_binding(&mut self, log: &MetadataLog, settings: &Settings) -> Result<(), Fault> {
         let last = log.index_of_offset(self.committed_offset).checked_sub(1);

@@ -1,19 +1,22 @@
 //! Voters are added, removed and moved while the cluster runs (KIP-853).
 
 use std::fs;
+use std::process::Command;
 use std::thread;
 
 use kafka_protocol::messages::add_raft_voter_request::Listener;
 use kafka_protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
 use protocol_tests::BrokerKind::{self, Barnabas};
-use protocol_tests::broker::free_port;
+use protocol_tests::broker::{binary, free_port};
 use protocol_tests::cluster::{Cluster, Discovery, Roles, STEADY_QUORUM};
 use protocol_tests::log_dirs::utf8;
+use protocol_tests::process::run;
 use protocol_tests::recording::{Key, assert_same_as_kafka, functions_in};
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::stock::{StockTools, ToolCall, mask_after};
 use protocol_tests::transcript::Transcript;
 use protocol_tests::voters::{addition, removal};
+use protocol_tests::wait::LIMIT;
 use protocol_tests::wire::{Connection, str_bytes};
 use uuid::Uuid;
 
@@ -306,6 +309,31 @@ fn a_new_disk_is_an_observer_until_it_replaces_the_former_one() {
     cluster.add_voter(3);
     cluster.kill(cluster.active_controller());
     assert_eq!(cluster.voter_ids(), [1, 2, 3]);
+}
+
+#[test]
+fn a_rebuild_makes_a_voter_of_a_new_disk() {
+    skip_unless_barnabas!();
+    let mut cluster = start(&[CONTROLLER; 3], &[1, 2, 3]);
+    cluster.wait_until_voters_have_the_log();
+    cluster.set_first_voters(&[1]);
+    for id in [2, 3] {
+        cluster.kill(id);
+        fs::remove_dir_all(cluster.node(id).log_dir()).unwrap();
+        if id == 2 {
+            cluster.restart(2);
+            cluster.node(2).wait_for_log("another node is the active");
+        }
+    }
+    [1, 2].into_iter().for_each(|id| cluster.kill(id));
+    cluster.set_first_voters(&[1, 2, 3]);
+    cluster.set_discovery(Discovery::StaticVoters);
+    let mut rebuild = Command::new(binary());
+    rebuild.args(["quorum", "rebuild", "--execute", "--config"]);
+    rebuild.arg(cluster.node(1).write_properties());
+    run("the rebuild", &mut rebuild, b"", LIMIT).expect_success();
+    cluster.start_all();
+    cluster.wait_until_voters_have_the_log();
 }
 
 #[test]
