@@ -17,10 +17,8 @@ use crate::quorum::{ChangeOutcome, VoterChange, VoterKey};
 use crate::security::acl::Operation;
 use crate::security::audit::Change;
 
-/// The most listeners of a voter, and the longest name or host of one. Every record of the voters
-/// and every snapshot repeats them.
-const LISTENERS_MAX: usize = 32;
-const TEXT_BYTES_MAX: usize = 255;
+/// The most characters of a wrong cluster id that a response repeats.
+const QUOTED_CHARS_MAX: usize = 255;
 
 /// Kafka's message beside no error.
 fn success() -> Option<StrBytes> {
@@ -32,16 +30,7 @@ pub(in crate::api) async fn add_voter(
     request: Arc<AddRaftVoterRequest>,
 ) -> Result<Reply<AddRaftVoterResponse>, Refusal> {
     check_request(&ctx, request.cluster_id.as_ref())?;
-    let listeners = &request.listeners;
-    let mut lengths = listeners.iter().map(|it| it.name.len().max(it.host.len()));
-    if listeners.len() > LISTENERS_MAX || lengths.any(|len| len > TEXT_BYTES_MAX) {
-        let message = format!(
-            "A voter has at most {LISTENERS_MAX} listeners, whose names and hosts have at most \
-             {TEXT_BYTES_MAX} bytes."
-        );
-        return Err(Refusal::new(ErrorCode::InvalidRequest, message));
-    }
-    let endpoints = listeners.iter().map(|listener| VoterEndpoint {
+    let endpoints = request.listeners.iter().map(|listener| VoterEndpoint {
         name: listener.name.to_uppercase(),
         host: listener.host.to_string(),
         port: listener.port,
@@ -84,7 +73,7 @@ fn check_request(ctx: &ControllerContext, cluster_id: Option<&StrBytes>) -> Resu
     let Some(given) = cluster_id.filter(|id| id.as_str() != own) else {
         return Ok(());
     };
-    let given: String = given.chars().take(TEXT_BYTES_MAX).collect();
+    let given: String = given.chars().take(QUOTED_CHARS_MAX).collect();
     let message = format!("The given id \"{given}\" doesn't match the cluster id \"{own}\"");
     Err(Refusal::new(ErrorCode::InconsistentClusterId, message))
 }

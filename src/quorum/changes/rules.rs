@@ -6,7 +6,9 @@ use std::fmt;
 use crate::base::{NodeId, Uuid};
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::records::control::VoterEndpoint;
-use crate::quorum::storage::members::{Member, Members};
+use crate::quorum::storage::members::{
+    LISTENERS_MAX, Member, Members, TEXT_BYTES_MAX, are_within_limits,
+};
 
 /// A controller with one particular metadata directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +53,10 @@ impl VoterChange {
             Self::Remove(_) if directory == Uuid::ZERO => {
                 invalid("Remove voter request didn't include a valid voter".into())
             }
+            Self::Add(_, endpoints) if !are_within_limits(endpoints) => invalid(format!(
+                "A voter has at most {LISTENERS_MAX} listeners, whose names and hosts have at most \
+                 {TEXT_BYTES_MAX} bytes."
+            )),
             Self::Add(_, endpoints) if endpoints.iter().all(|it| it.name != listener) => {
                 let given = endpoints.iter();
                 let given =

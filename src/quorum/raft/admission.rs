@@ -93,7 +93,8 @@ fn check_parties(shared: &Shared, request: &VoterRequest) -> Result<(), Rejected
     // own address.
     let sender = request.sender();
     let may_be_voter = ours.contains(&sender) || !is_voter || shared.kraft_version() > 0;
-    let is_probe = matches!(request, VoterRequest::PreVote(it) if it.is_probe);
+    let is_probe =
+        matches!(request, VoterRequest::PreVote(it) if it.is_probe && it.later_epoch == 0);
     match (sender >= 0 && sender != actual && may_be_voter) || is_probe {
         true => Ok(()),
         false => Err(RejectedRequest::NotVoter(sender)),

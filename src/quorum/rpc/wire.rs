@@ -11,6 +11,7 @@ use bytes::Bytes;
 use crate::base::Uuid;
 use crate::protocol::codec::{self, Field, Malformed, message};
 use crate::protocol::records::control::VoterEndpoint;
+use crate::quorum::storage::members::are_within_limits;
 use crate::quorum::storage::origin::LogOrigin;
 
 message! {
@@ -230,7 +231,9 @@ impl VoterRequest {
                 message.vote.epoch
             }
             Self::Vote(_) | Self::Install(_) => return false,
-            Self::PreVote(message) => return message.later_epoch < i32::MAX / 2,
+            Self::PreVote(message) => {
+                return message.later_epoch < i32::MAX / 2 && are_within_limits(&message.endpoints);
+            }
         };
         let is_possible = |at: &&EntryPosition| {
             at.index < 0

@@ -29,3 +29,13 @@ pub(crate) fn static_members(voters: &[NodeId]) -> Members {
     let ids = voters.iter().map(|id| id.0).collect();
     Members::new(vec![ids], ())
 }
+
+/// The most listeners of a voter, and the longest name or host of one. Every record of the voters
+/// and every snapshot repeats them.
+pub(crate) const LISTENERS_MAX: usize = 32;
+pub(crate) const TEXT_BYTES_MAX: usize = 255;
+
+pub(crate) fn are_within_limits(endpoints: &[VoterEndpoint]) -> bool {
+    let is_short = |it: &VoterEndpoint| it.name.len().max(it.host.len()) <= TEXT_BYTES_MAX;
+    endpoints.len() <= LISTENERS_MAX && endpoints.iter().all(is_short)
+}
