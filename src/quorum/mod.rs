@@ -78,7 +78,7 @@ pub(crate) use progress::ReplicaProgress;
 pub(crate) use repair::copy::MetadataCopy;
 pub(crate) use repair::rebuild::{Rebuild, spans_rebuild};
 pub(crate) use rpc::peers::VoterTransport;
-pub(crate) use settings::{FETCH_BYTES_MAX, Retention, Settings, Timeouts};
+pub(crate) use settings::{FETCH_BYTES_MAX, NAMES_ONLY_ITSELF, Retention, Settings, Timeouts};
 pub(crate) use stats::QuorumCounts;
 pub(crate) use storage::snapshot::{
     SnapshotId, read_bootstrap_records, write_bootstrap_records, write_initial_voters,

@@ -14,6 +14,11 @@ use crate::protocol::records::control::VoterEndpoint;
 /// (KafkaRaftClient.MAX_FETCH_SIZE_BYTES).
 pub(crate) const FETCH_BYTES_MAX: i32 = 8 << 20;
 
+/// The warning for a voter whose options are still those of a single node.
+pub(crate) const NAMES_ONLY_ITSELF: &str = "the options of this controller name no other one, so \
+    it would found a second cluster on an empty disk; list the other controllers in \
+    controller.quorum.bootstrap.servers, and remove controller.quorum.voters";
+
 /// The options of the metadata quorum.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
@@ -120,6 +125,10 @@ impl Settings {
     pub(super) fn is_snapshot_due(&self, bytes: u64, age: Duration) -> bool {
         let is_old = !self.snapshot_interval.is_zero() && age >= self.snapshot_interval;
         bytes >= self.bytes_between_snapshots || (bytes > 0 && is_old)
+    }
+
+    pub(super) fn names_only_this_node(&self) -> bool {
+        self.voters == [self.node_id] && self.bootstrap_servers.len() <= 1
     }
 
     pub(super) fn client_id(&self) -> String {

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use crate::base::{DirectoryId, LeaderEpoch, NodeId, Uuid};
 use crate::client::{ControllerLocation, HostAndPort};
@@ -21,7 +21,7 @@ use super::contact::ContactHistory;
 use super::fault::Fault;
 use super::metadata_loader::ImagePublisher;
 use super::progress::Observers;
-use super::settings::Settings;
+use super::settings::{NAMES_ONLY_ITSELF, Settings};
 use super::stats::QuorumCounts;
 use super::storage::flusher::Flusher;
 use super::storage::log::MetadataLog;
@@ -173,6 +173,7 @@ impl Shared {
         }
         let has_other_ids = !members.voter_ids().eq(known.members.voter_ids());
         let was_voter = known.is_voter;
+        let was_alone = was_voter && known.members.voter_ids().count() == 1;
         drop(known);
         self.addresses.send_if_modified(|learned| {
             let before = learned.announced.len();
@@ -190,6 +191,9 @@ impl Shared {
             .send_replace(CurrentVoters { members, is_voter });
         if has_other_ids {
             info!(voters = ?self.voter_ids(), "the metadata log names the voters");
+        }
+        if was_alone && has_other_ids && self.settings.names_only_this_node() {
+            warn!("{NAMES_ONLY_ITSELF}");
         }
         match (was_voter, is_voter) {
             (false, true) => info!("this controller is a voter"),

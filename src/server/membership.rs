@@ -11,7 +11,7 @@ use tracing::warn;
 use crate::base::NodeId;
 use crate::config::spelling::Misspelling;
 use crate::config::{BrokerConfig, Endpoint, Membership, Voter};
-use crate::quorum::{StoredVoters, VoterIds};
+use crate::quorum::{NAMES_ONLY_ITSELF, StoredVoters, VoterIds};
 
 /// The options that decide which voters a node has.
 const QUORUM_OPTIONS: &[&str] = &[
@@ -223,7 +223,11 @@ fn is_observer(config: &BrokerConfig, stored: &StoredVoters, marks: DirectoryMar
 
 fn warn_of_outdated_list(config: &BrokerConfig, recorded: &VoterIds) {
     let configured = configured_voters(config);
-    if !configured.is_empty() && configured != *recorded {
+    let mut servers = config.bootstrap_controllers();
+    let names_others = configured.len() > 1 || servers.any(|it| !is_own_controller(config, it));
+    if recorded.len() > 1 && !names_others {
+        warn!("{NAMES_ONLY_ITSELF}");
+    } else if !configured.is_empty() && configured != *recorded {
         warn!(
             "controller.quorum.voters names {}, but the voters are those of the metadata log, {}; \
              replace the option by controller.quorum.bootstrap.servers",
