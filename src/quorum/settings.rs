@@ -1,6 +1,7 @@
 //! The configuration of the metadata quorum.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -147,8 +148,12 @@ impl Settings {
                 (Some(configured), _) if self.voters.len() > 1 && own.name == name => {
                     (own.host, own.port) = (configured.host.clone(), configured.port);
                 }
-                // The name of this machine may mean nothing on the others.
-                (_, Some(known)) if self.listeners_without_host.contains(&own.name) => {
+                // The name of this machine may mean nothing on the others, and loopback leads to
+                // themselves. A leader would still reach itself there.
+                (_, Some(known))
+                    if self.listeners_without_host.contains(&own.name)
+                        || (is_loopback(&own.host) && !is_loopback(&known.host)) =>
+                {
                     own.host.clone_from(&known.host);
                 }
                 _ => {}
@@ -187,6 +192,10 @@ impl Settings {
     }
 }
 
+fn is_loopback(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -198,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_the_machine_does_not_replace_a_recorded_host() {
+    fn neither_the_name_of_the_machine_nor_loopback_replaces_a_recorded_host() {
         let mut settings = Settings {
             endpoints: at("pod", 2),
             ..Settings::single_voter(NodeId(1), DirectoryId(Uuid::ONE), "unused".into())
@@ -209,5 +218,8 @@ mod tests {
         assert_eq!(settings.endpoints_to_record(&at("dns", 2)), []);
         assert_eq!(settings.endpoints_to_record(&at("dns", 1)), at("dns", 2));
         assert_eq!(settings.endpoints_to_record(&[]), at("pod", 2));
+        settings.listeners_without_host.clear();
+        settings.endpoints = at("localhost", 2);
+        assert_eq!(settings.endpoints_to_record(&at("dns", 2)), []);
     }
 }
