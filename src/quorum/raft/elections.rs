@@ -320,8 +320,8 @@ impl Elections {
         let newest = log_id(epoch + 1, 0);
         let vote = Vote::new(newest.leader_id.term, other.0);
         let voted = self.raft.vote(VoteRequest::new(vote, Some(newest))).await;
-        if is_planned {
-            self.peers.disconnect_all();
+        if is_planned && voted.as_ref().is_ok_and(|it| it.vote_granted) {
+            self.peers.disconnect_after_resignation(epoch);
         }
         voted.map(drop).map_err(consensus_fault)
     }

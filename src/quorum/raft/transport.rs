@@ -140,6 +140,9 @@ impl VoterClient {
         request: VoterRequest,
         check: impl FnOnce(&T) -> Result<(), RequestError>,
     ) -> Result<T, RequestError> {
+        if self.peers.has_resigned(vote.epoch) {
+            return Err(RequestError::failed("this node no longer leads"));
+        }
         let message = request.encode();
         drop(request);
         let size = message.len();

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -92,6 +93,8 @@ pub(crate) struct Peers {
     pub(crate) shared: Arc<Shared>,
     activities: Arc<Mutex<BTreeMap<NodeId, VoterActivity>>>,
     pub(crate) returns: watch::Sender<()>,
+    /// The last epoch in which this node has resigned by plan.
+    resigned_epoch: Arc<AtomicI32>,
 }
 
 impl Peers {
@@ -101,6 +104,7 @@ impl Peers {
             shared,
             activities: Arc::default(),
             returns: watch::Sender::new(()),
+            resigned_epoch: Arc::default(),
         }
     }
 
@@ -186,9 +190,16 @@ impl Peers {
     }
 
     /// Closes the connections to the other voters, which then elect another leader at once.
-    pub(crate) fn disconnect_all(&self) {
+    pub(crate) fn disconnect_after_resignation(&self, epoch: i32) {
+        self.resigned_epoch.store(epoch, Ordering::Relaxed);
         let voters = self.shared.other_voters().into_iter();
         voters.for_each(|voter| self.transport.disconnect(voter));
+    }
+
+    /// Whether a late append of this epoch must not open a new connection, which would keep a
+    /// follower waiting.
+    pub(crate) fn has_resigned(&self, epoch: i32) -> bool {
+        epoch <= self.resigned_epoch.load(Ordering::Relaxed)
     }
 
     /// Forgets and disconnects the nodes that were among `former` and are no voters any more. A
