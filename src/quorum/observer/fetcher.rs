@@ -234,6 +234,7 @@ impl<C: LogCopy> Observer<C> {
         partition: &PartitionData,
         connection: &mut Connection,
     ) -> Result<(), FetchInterruption> {
+        self.log.check_source(source)?;
         let (diverging, snapshot) = (&partition.diverging_epoch, &partition.snapshot_id);
         if diverging.epoch >= 0 {
             return self.log.truncate(diverging.epoch, diverging.end_offset);

@@ -27,6 +27,11 @@ pub(crate) trait LogCopy {
     /// Records from which leader the log is fetched, if from any.
     fn follow(&self, leadership: LeaderAndEpoch, address: Option<HostAndPort>);
 
+    /// Fails if nothing of this leader could be stored, so that no snapshot is fetched in vain.
+    fn check_source(&self, _source: &FetchSource) -> Result<(), FetchInterruption> {
+        Ok(())
+    }
+
     /// Stores checked batches, which are the start of `records`, and applies the committed ones.
     async fn append(
         &mut self,

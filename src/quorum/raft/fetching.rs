@@ -232,6 +232,10 @@ impl LogCopy for RaftCopy {
         self.shared.set_fetch_source(leadership.leader.zip(address));
     }
 
+    fn check_source(&self, source: &FetchSource) -> Result<(), FetchInterruption> {
+        self.leader_log(source).map(drop)
+    }
+
     async fn append(
         &mut self,
         source: &FetchSource,
