@@ -12,16 +12,16 @@ impl BrokerConfig {
         self.replica_selector_class.as_deref().map(str::trim) == Some(RACK_AWARE)
     }
 
-    /// Fails if a broker has a selector whose rules are not implemented. Controllers need none.
-    pub(crate) fn check_replica_selector(&self) -> Result<(), String> {
+    /// The warning for a broker with a selector whose rules are not implemented. Reading from the
+    /// leader is always correct, so it does not prevent the start.
+    pub(crate) fn replica_selector_warning(&self) -> Option<String> {
         let class = self.replica_selector_class.as_deref().unwrap_or("").trim();
-        if !self.roles.broker || ["", LEADER, RACK_AWARE].contains(&class) {
-            return Ok(());
-        }
-        Err(format!(
-            "replica.selector.class={class} is a Java class that this broker cannot run: use \
-             {RACK_AWARE}, or leave the option out"
-        ))
+        (self.roles.broker && !["", LEADER, RACK_AWARE].contains(&class)).then(|| {
+            format!(
+                "replica.selector.class={class} is a Java class that this broker cannot run, so \
+                 consumers read from the leader; {RACK_AWARE} lets them read in their rack"
+            )
+        })
     }
 }
 
@@ -37,17 +37,17 @@ mod tests {
     #[test]
     fn only_the_rack_aware_selector_selects_followers() {
         for (class, by_rack) in [("", false), (LEADER, false), (RACK_AWARE, true)] {
-            assert_eq!(config(class).check_replica_selector(), Ok(()));
+            assert_eq!(config(class).replica_selector_warning(), None);
             assert_eq!(config(class).selects_replicas_by_rack(), by_rack);
         }
     }
 
     #[test]
-    fn another_class_is_refused_except_on_a_controller() {
+    fn another_class_causes_a_warning_except_on_a_controller() {
         let mut config = config("com.example.Nearest");
-        let message = config.check_replica_selector().unwrap_err();
+        let message = config.replica_selector_warning().unwrap();
         assert!(message.contains("=com.example.Nearest") && message.contains(RACK_AWARE));
         config.roles.broker = false;
-        assert_eq!(config.check_replica_selector(), Ok(()));
+        assert_eq!(config.replica_selector_warning(), None);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use super::authentication::NodeSasl;
 use super::broker::Broker;
@@ -54,7 +54,9 @@ impl Node {
         let http = start_http_server(&config, &view).await?;
         security_hints::warn_of_ineffective_options(&config);
         let authorizer = authorization::new_authorizer(&config)?;
-        config.check_replica_selector().map_err(Fault::Option)?;
+        if let Some(warning) = config.replica_selector_warning() {
+            warn!("{warning}");
+        }
         let id = NodeId(config.node_id);
         let plan = preflight::check(&config)?;
         let tls = TlsListeners::load(&config).and_then(|tls| {

@@ -293,12 +293,8 @@ fn brokers_of_barnabas_and_apache_kafka_direct_consumers_to_each_other() {
 }
 
 #[test]
-fn a_selector_of_ones_own_prevents_the_start() {
-    let mut broker = Broker::prepare(&[(RACK_AWARE.0, "com.example.Nearest")]);
-    broker.launch();
-    let (status, output) = broker.wait_for_exit();
-    assert!(
-        !status.success() && output.contains("com.example.Nearest"),
-        "{output}"
-    );
+fn a_selector_of_ones_own_causes_a_warning() {
+    protocol_tests::skip_unless_barnabas!();
+    let broker = Broker::start_with(&[(RACK_AWARE.0, "com.example.Nearest")]);
+    broker.wait_for_log("com.example.Nearest is a Java class");
 }
