@@ -424,7 +424,7 @@ fn a_move_that_cannot_end_is_reported_and_goes_elsewhere() {
     expect_end(&balance, 143, "Interrupted.");
 
     // A throttle below the inflow.
-    let balance = start(&cluster, &format!("--drain 1 {SLOWLY} --timeout 6s"));
+    let balance = start(&cluster, &format!("--drain 1 {SLOWLY} --timeout 12s"));
     cluster.wait_for_partitions("a", |it| it[0].replicas[0] == 3);
     let mut written = 16;
     cluster.wait_until("the command gives up", || {

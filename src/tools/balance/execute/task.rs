@@ -68,6 +68,8 @@ struct Measurement {
     leader_bytes: f64,
     /// The bytes that the receivers lack together.
     missing: f64,
+    /// The bytes that they have together.
+    received: f64,
 }
 
 impl Task {
@@ -137,18 +139,22 @@ impl Task {
             return false;
         };
         let lagging = self.receivers.iter().filter(|id| !seen.isr.contains(id));
+        let received = lagging.clone().filter_map(|id| seen.sizes.get(id)).sum();
         let missing =
             lagging.map(|id| (leader_bytes - seen.sizes.get(id).unwrap_or(&0.0)).max(0.0));
         let measurement = Measurement {
             at,
             leader_bytes,
             missing: missing.sum(),
+            received,
         };
         self.latest = Some(measurement);
         self.copied = self.copied.max(self.bytes - measurement.missing);
-        let is_best = self
-            .best
-            .is_none_or(|best| measurement.missing < best.missing);
+        // Retention or compaction can make the leader's log smaller than an unfinished copy.
+        let is_best = self.best.is_none_or(|best| {
+            measurement.missing < best.missing
+                || (measurement.missing <= 0.0 && received > best.received)
+        });
         if is_best {
             self.best = Some(measurement);
         }
