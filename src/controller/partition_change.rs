@@ -176,6 +176,9 @@ impl PartitionChangeBuilder<'_> {
         let crashed = self.transition.broker_with_unclean_shutdown;
         let former = self.partition.elr.iter().chain(&self.partition.isr);
         let eligible = former.filter(|id| !self.isr.contains(id) && crashed != Some(**id));
+        // Kafka keeps a replica that a reassignment removes. It could never lead, and would keep the
+        // last known leader from being elected after a crash.
+        let eligible = eligible.filter(|id| self.replicas.contains(id));
         let eligible: BTreeSet<_> = eligible.copied().collect();
         eligible.into_iter().collect()
     }

@@ -137,6 +137,18 @@ fn unclean_election_chooses_a_live_replica_outside_the_isr() {
 }
 
 #[test]
+fn a_removed_replica_is_not_eligible_as_leader() {
+    let (mut cluster, [one, _two]) = cluster_with_brokers([1, 2]);
+    let mut created = topic_on_brokers("t", [1]);
+    created.configs.push(config("min.insync.replicas", "2"));
+    cluster.create_topic(created).unwrap();
+    cluster.reassign("t", Some(node_ids([2]))).unwrap();
+    let result = cluster.alter_isr(one, "t", &[(1, -1), (2, -1)]);
+    assert_eq!(result, Err(NewLeaderElected));
+    assert_eq!(cluster.partition("t", 0).elr, []);
+}
+
+#[test]
 fn a_reassignment_first_adds_replicas_and_then_removes_the_old_ones() {
     let (mut cluster, [one, two, _three]) = cluster_with_brokers([1, 2, 3]);
     cluster.create_topic(topic_on_brokers("t", [1, 2])).unwrap();
