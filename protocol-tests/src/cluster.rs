@@ -580,11 +580,11 @@ impl Cluster {
             };
             let request = self.node(id).process().wait_for_line(0, is_second, LIMIT);
             // A request is logged before its response is sent.
-            let mut words = request.split(' ');
-            let peer = words.find_map(|word| word.strip_prefix("peer="));
-            let watch = format!("broker={id} local={} ", peer.expect("a request has a peer"));
-            let process = self.node(controller).process();
-            process.wait_for_line(0, |line| line.contains(&watch), LIMIT);
+            let peer = address_after(&request, "peer").expect("a request has a peer");
+            let is_watch = |line: &str| address_after(line, "local") == Some(peer);
+            self.node(controller)
+                .process()
+                .wait_for_line(0, is_watch, LIMIT);
         }
     }
 
@@ -603,6 +603,13 @@ impl Cluster {
         };
         found
     }
+}
+
+/// The address in a field of a line of the log, as text or as JSON.
+fn address_after<'a>(line: &'a str, field: &str) -> Option<&'a str> {
+    let labels = [format!(" {field}="), format!("\"{field}\":\"")];
+    let (_, rest) = labels.iter().find_map(|label| line.split_once(label))?;
+    rest.split([' ', '"']).next()
 }
 
 fn index(id: i32) -> usize {
