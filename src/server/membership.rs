@@ -51,7 +51,7 @@ pub(crate) enum Fault {
     #[error(
         "the metadata log of this node belongs to a cluster with the voters {}, but \
          controller.quorum.voters is not set{}. On its own this node would split the cluster. \
-         Restore controller.quorum.voters and process.roles.",
+         Restore that option or controller.quorum.bootstrap.servers, and process.roles.",
         list(.0), likely_cause(.1)
     )]
     LostVoters(VoterIds, Option<Misspelling>),
