@@ -53,7 +53,7 @@ pub(super) async fn run(mut client: Client) {
         let (voters, observers) = (voter_ids(&world), observer_ids(&world));
         match sim::below(8) {
             0 if voters.len() >= 3 => replace_disk(&world, sim::pick(&voters)).await,
-            1 => move_and_return(&mut client, sim::pick(&voters)).await,
+            1 => move_and_return(&world, sim::pick(&voters)).await,
             2 if voters.len() >= 2 && !observers.is_empty() => {
                 let addition = addition(&world, sim::pick(&observers));
                 let removal = removal(&world, sim::pick(&voters));
@@ -195,11 +195,10 @@ async fn replace_disk(world: &Rc<World>, id: i32) {
 }
 
 /// Restarts a voter with another port, and then with the usual one.
-async fn move_and_return(client: &mut Client, id: i32) {
-    let world = client.world.clone();
+async fn move_and_return(world: &World, id: i32) {
     let node = world.cluster.node(id);
     // A single voter could only be found by a new list of servers.
-    let ports = match voter_ids(&world).len() {
+    let ports = match voter_ids(world).len() {
         1 => &[CONTROLLER_PORT][..],
         _ => &[CONTROLLER_PORT + 1, CONTROLLER_PORT],
     };
