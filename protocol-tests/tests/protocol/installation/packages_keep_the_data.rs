@@ -68,7 +68,7 @@ impl Debian {
         }
         let root = tempfile::tempdir().unwrap();
         let script = r#"cp -a "$1/." . && ip link set lo up && mount -t proc proc proc
-            for device in dev/null dev/urandom; do touch $device && mount --bind /$device $device; done
+            for device in dev/null dev/random dev/urandom; do touch $device && mount --bind /$device $device; done
             mkdir -p run/systemd/system
             printf %s "$2" >usr/bin/systemctl && chmod +x usr/bin/systemctl
             echo '127.0.0.1 localhost' >etc/hosts
