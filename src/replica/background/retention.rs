@@ -39,6 +39,8 @@ impl Partition {
                 Ok(retained) => retained,
                 Err(fault) => {
                     self.report_fault(&fault);
+                    // The log start offset may have risen before the fault.
+                    self.wake_all();
                     return None;
                 }
             };

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use super::parked_fetch::{ParkedFollower, Parking};
 use crate::base::NodeId;
 use crate::metadata::image::brokers::Brokers;
 
@@ -31,6 +32,8 @@ pub(super) struct FollowerProgress {
     last_fetch: Option<(Instant, i64)>,
     /// The follower has all records that the leader had at this time; `None` once it lags.
     caught_up_at: Option<Instant>,
+    /// The session whose requests count as further fetches at the log end.
+    parked: Option<ParkedFollower>,
     registered_epoch: i64,
     /// Whether the broker is registered and not fenced.
     pub(super) is_alive: bool,
@@ -46,6 +49,7 @@ impl FollowerProgress {
             log_end_offset: UNKNOWN,
             last_fetch: None,
             caught_up_at: None,
+            parked: None,
             registered_epoch: UNKNOWN,
             is_alive: false,
             is_stopping: false,
@@ -67,7 +71,7 @@ impl FollowerProgress {
     /// Makes the follower count as lagging until its fetches prove otherwise.
     pub(super) fn forget_position(&mut self) {
         (self.log_end_offset, self.broker_epoch) = (UNKNOWN, UNKNOWN);
-        (self.last_fetch, self.caught_up_at) = (None, None);
+        (self.last_fetch, self.caught_up_at, self.parked) = (None, None, None);
     }
 
     /// Gives a member of the ISR the full time for its first fetch.
@@ -83,6 +87,7 @@ impl FollowerProgress {
     }
 
     pub(super) fn record_fetch(&mut self, fetch: &FollowerFetch, leader_end_offset: i64) {
+        self.unpark();
         // Under constant appends a follower never reaches the current end. It keeps pace if it
         // reaches the end as of its previous fetch.
         let this_fetch = Some((fetch.received, leader_end_offset));
@@ -95,6 +100,32 @@ impl FollowerProgress {
         self.log_end_offset = fetch.log_end_offset;
     }
 
+    /// Lets the requests of a session repeat `fetch`, which is at the log end. Returns false unless
+    /// that is the recorded position.
+    pub(super) fn park(&mut self, fetch: &FollowerFetch, parking: &Parking) -> bool {
+        let is_recorded = !self.is_lagging()
+            && self.broker_epoch == fetch.broker_epoch
+            && self.log_start_offset == fetch.log_start_offset
+            && self.log_end_offset == fetch.log_end_offset;
+        if is_recorded {
+            self.unpark();
+            self.parked = Some(parking.for_leader());
+        }
+        is_recorded
+    }
+
+    /// Records the last fetch that has skipped the partition.
+    fn unpark(&mut self) {
+        if let Some(at) = self.parked.take().map(|it| it.fetched_at()) {
+            self.caught_up_at = self.caught_up_at.max(Some(at));
+            self.last_fetch = self.last_fetch.max(Some((at, self.log_end_offset)));
+        }
+    }
+
+    fn parked_fetch_time(&self) -> Option<Instant> {
+        self.parked.as_ref().map(ParkedFollower::fetched_at)
+    }
+
     /// Marks the follower as lagging if it lacks records and has not caught up for `lag_max`.
     pub(in crate::replica) fn check_lag(
         &mut self,
@@ -103,18 +134,20 @@ impl FollowerProgress {
         now: Instant,
     ) {
         if self.log_end_offset != leader_end_offset {
+            self.unpark();
             self.caught_up_at
                 .take_if(|at| now.saturating_duration_since(*at) > lag_max);
         }
     }
 
     pub(super) fn caught_up_at(&self) -> Option<Instant> {
-        self.caught_up_at
+        self.caught_up_at.max(self.parked_fetch_time())
     }
 
     pub(super) fn has_fetched_within(&self, span: Duration, now: Instant) -> bool {
-        self.last_fetch
-            .is_some_and(|(at, _)| now.saturating_duration_since(at) <= span)
+        let recorded = self.last_fetch.map(|(at, _)| at);
+        let latest = recorded.max(self.parked_fetch_time());
+        latest.is_some_and(|at| now.saturating_duration_since(at) <= span)
     }
 
     pub(super) fn is_lagging(&self) -> bool {

@@ -17,6 +17,7 @@ use std::time::Instant;
 use super::follower_progress::{FollowerFetch, FollowerProgress};
 use super::isr::{IsrLimits, LeaderAndIsr};
 use super::leader_contact::{LeaderContact, Referral};
+use super::parked_fetch::Parking;
 use super::selector;
 use crate::base::{LeaderEpoch, NodeId};
 use crate::metadata::image::brokers::Brokers;
@@ -109,6 +110,14 @@ impl Leadership {
 
     pub(in crate::replica) fn has_followers(&self) -> bool {
         self.leading().is_some_and(|it| !it.followers.is_empty())
+    }
+
+    /// Whether [`Self::check_lag`] has work: a follower at the log end is in sync, even if it is silent.
+    pub(in crate::replica) fn may_have_laggard(&self, log_end_offset: i64) -> bool {
+        let may_lag =
+            |it: &FollowerProgress| it.log_end_offset != log_end_offset || it.is_lagging();
+        self.leading()
+            .is_some_and(|it| it.followers.iter().any(may_lag))
     }
 
     /// The change of the ISR that waits for the controller.
@@ -279,6 +288,17 @@ impl Leadership {
             low_watermark_may_have_moved: has_new_start,
             ..self.decide(end)
         })
+    }
+
+    /// Lets the requests of a session repeat a fetch at the log end. Returns false unless that fetch
+    /// is the recorded position of its follower.
+    pub(super) fn park_follower(&mut self, fetch: &FollowerFetch, parking: &Parking) -> bool {
+        let Role::Leading(leading) = &mut self.role else {
+            return false;
+        };
+        let mut followers = leading.followers.iter_mut();
+        let follower = followers.find(|it| it.id == fetch.follower);
+        follower.is_some_and(|it| it.park(fetch, parking))
     }
 
     /// Proposes an ISR without the followers that lag.

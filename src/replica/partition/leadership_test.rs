@@ -1,10 +1,13 @@
 //! Stories of one partition with the replicas 1, 2 and 3, as node 1 sees them.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::follower_progress::FollowerFetch;
 use super::isr::{IsrLimits, LeaderAndIsr};
 use super::leadership::{Leadership, LogEnd};
+use super::parked_fetch::{Parking, SessionActivity};
+use super::wait_list::WaitList;
 use crate::base::{LeaderEpoch, NodeId, PartitionEpoch};
 use crate::metadata::image::MetadataImage;
 use crate::metadata::record::RegisterBrokerRecord;
@@ -449,4 +452,94 @@ fn a_follower_that_is_cut_off_or_out_of_sync_serves_only_the_records_that_it_has
     assert_eq!(story.referrals(), [None; 2]);
     story.applies(story.next_state(&[2, 3]));
     assert_eq!(story.referrals(), [None, Some(true)]);
+}
+
+/// The fetch session of follower 2, in which the partition is parked.
+struct IdleSession {
+    activity: Arc<SessionActivity>,
+    appends: Arc<WaitList>,
+    parking: Option<Parking>,
+}
+
+impl Story {
+    fn parks(&mut self) -> IdleSession {
+        self.fetches(2, self.end);
+        let (activity, appends) = (SessionActivity::new(self.now), Arc::default());
+        let parking = Parking::new(&activity, 7, [Some(&appends), None]);
+        assert!(
+            self.leadership
+                .park_follower(&self.fetch(2, self.end), &parking)
+        );
+        IdleSession {
+            activity,
+            appends,
+            parking: Some(parking),
+        }
+    }
+
+    fn sleeps_until_request(&mut self, seconds: u64, session: &IdleSession) {
+        self.sleeps(seconds);
+        session.activity.record_request(self.now);
+    }
+}
+
+#[test]
+fn requests_that_skip_an_idle_partition_count_as_fetches_until_it_changes() {
+    let mut it = story(&[1, 2]);
+    let session = it.parks();
+    it.sleeps_until_request(3600, &session);
+    assert_eq!(it.preferred(&[2], 0), Some(2));
+    it.appends(10);
+    session.appends.wake_all();
+    it.sleeps_until_request(30, &session);
+    it.expect(0, &[]);
+    it.sleeps_until_request(1, &session);
+    it.expect(0, &[1]);
+}
+
+#[test]
+fn a_follower_that_is_silent_or_has_left_out_an_idle_partition_lags_after_the_next_append() {
+    for is_silent in [true, false] {
+        let mut it = story(&[1, 2]);
+        let mut session = it.parks();
+        if is_silent {
+            it.sleeps(31);
+        } else {
+            session.parking = None;
+            it.sleeps_until_request(31, &session);
+        }
+        assert_eq!((it.preferred(&[2], 0), it.proposed()), (None, vec![]));
+        it.appends(10);
+        it.sleeps(0);
+        it.expect(0, &[1]);
+    }
+}
+
+#[test]
+fn a_session_reads_a_parked_partition_again_if_the_leader_discards_its_position() {
+    let events: [fn(&mut Story); 4] = [
+        |it| it.registers(2, BROKER_EPOCH + 1, false),
+        |it| it.applies(it.next_state(&[1, 3])),
+        |it| it.elects(1, &[1, 2, 3]),
+        // An abandoned request arrives late.
+        |it| it.fetches(2, 4),
+    ];
+    for event in events {
+        let mut it = story(&[1, 2, 3]);
+        it.appends(10);
+        let session = it.parks();
+        event(&mut it);
+        assert_eq!(session.activity.take_changed(), [7]);
+        let parking = Parking::new(&session.activity, 7, [None, None]);
+        assert!(!it.leadership.park_follower(&it.fetch(2, 10), &parking));
+    }
+}
+
+#[test]
+fn only_a_partition_with_a_follower_behind_its_log_end_needs_a_check_of_lag() {
+    let mut it = story(&[1, 2, 3]);
+    it.fetches(2, 0);
+    assert!(it.leadership.may_have_laggard(0));
+    it.fetches(3, 0);
+    assert!(!it.leadership.may_have_laggard(0) && it.leadership.may_have_laggard(1));
 }

@@ -10,6 +10,8 @@
 //! - `follower_reads`: applies these two decisions to a fetch.
 //! - `withdrawal`: decides when a replica that cannot write leaves the ISR.
 //! - `wait_list`: wakes requests that wait for a change of the partition.
+//! - `parked_fetch`: what a partition shares with a fetch session that skips it.
+//! - `idle_reads`: decides whether a fetch session may skip the partition.
 //! - `commit`: waits until records are committed.
 //! - `durability`: flushes that produce responses wait for.
 //! - `scheduling`: queues the partition for background tasks.
@@ -24,9 +26,11 @@ pub(super) mod config;
 pub(crate) mod durability;
 pub(crate) mod follower_progress;
 mod follower_reads;
+pub(crate) mod idle_reads;
 pub(crate) mod isr;
 pub(crate) mod leader_contact;
 pub(super) mod leadership;
+pub(crate) mod parked_fetch;
 #[expect(
     clippy::module_inception,
     reason = "the folder also has the parts of a partition"

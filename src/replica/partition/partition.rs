@@ -5,7 +5,7 @@
 //! the log. [`Leadership`] makes the decisions about replication, which this file carries out.
 
 use std::ops::Deref;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering, fence};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
@@ -17,6 +17,7 @@ use super::compaction_lock::CompactionLock;
 use super::follower_progress::FollowerFetch;
 use super::isr::LeaderAndIsr;
 use super::leadership::{Effects, Leadership, LogEnd};
+use super::parked_fetch::Parking;
 use super::replica_move::ReplicaMove;
 use super::wait_list::WaitList;
 use super::withdrawal::Withdrawal;
@@ -244,6 +245,8 @@ impl Partition {
     }
 
     pub(in crate::replica) fn wake_all(&self) {
+        // A request that registers meanwhile either sees the change, or is seen in its list.
+        fence(Ordering::SeqCst);
         self.waiters.wake_all();
         self.log_end_waiters.wake_all();
         self.role_changed.notify_waiters();
@@ -329,6 +332,10 @@ impl Partition {
         let effects = leadership.fetched(fetch, epoch, self.log_end())?;
         self.carry_out(effects, leadership);
         Ok(())
+    }
+
+    pub(super) fn park_follower(&self, fetch: &FollowerFetch, parking: &Parking) -> bool {
+        self.leadership.lock().park_follower(fetch, parking)
     }
 
     /// Changes the replication state and carries out the effects.
@@ -659,7 +666,11 @@ impl Partition {
         mut log: MutexGuard<'_, Log>,
         offset: i64,
     ) -> Result<(), PartitionFault> {
-        let failed = |fault| self.write_failed(fault);
+        let failed = |fault| {
+            // The log start offset rises before the files change.
+            self.wake_all();
+            self.write_failed(fault)
+        };
         if !log.advance_log_start_offset(offset).map_err(failed)? {
             return Ok(());
         }

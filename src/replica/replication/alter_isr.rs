@@ -32,12 +32,17 @@ impl ReplicaManager {
             clock::sleep(interval).await;
             let mut led = self.partitions();
             led.retain(|it| !it.is_offline() && it.leadership().has_followers());
+            let has_followers = !led.is_empty();
+            led.retain(|it| {
+                it.leadership()
+                    .may_have_laggard(it.reader().log_end_offset())
+            });
             led.sort_unstable_by_key(|it| it.key());
             let now = clock::now();
             for partition in &led {
                 partition.handle_event(|it, end| it.check_lag(end, now));
             }
-            if !led.is_empty() {
+            if has_followers {
                 self.background.has_followers.notify_one();
             }
         }

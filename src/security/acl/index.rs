@@ -146,7 +146,7 @@ impl AclIndex {
         self.entries_in(scope).any(|entry| entry.acl == *acl)
     }
 
-    pub(super) fn version(&self) -> u64 {
+    pub(crate) fn version(&self) -> u64 {
         self.version
     }
 

@@ -1,14 +1,17 @@
 //! Fetch sessions (KIP-227) with raw requests. This covers the reports B100 and B101.
 
+use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
-use kafka_protocol::messages::{BrokerId, FetchRequest, FetchResponse};
-use protocol_tests::topics::delete_topic;
-use protocol_tests::wire::{Connection, FOR_EVER_MS, frame, topic_name};
+use kafka_protocol::messages::{BrokerId, CreateAclsRequest, FetchRequest, FetchResponse};
+use protocol_tests::topics::{delete_records, delete_topic};
+use protocol_tests::wait::wait_until;
+use protocol_tests::wire::{Connection, FOR_EVER_MS, frame, produce, topic_name};
 use protocol_tests::{Broker, BrokerKind};
 use uuid::Uuid;
 
 const NONE: i16 = 0;
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
+const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
 const FETCH_SESSION_ID_NOT_FOUND: i16 = 70;
 const INVALID_FETCH_SESSION_EPOCH: i16 = 71;
 const UNKNOWN_LEADER_EPOCH: i16 = 75;
@@ -120,6 +123,108 @@ fn a_fetch_session_returns_only_changed_partitions() {
     assert_eq!(results(&healed), [(0, NONE, 1, 0)]);
     let quiet = client.call(IDS, &fetch_request(session, 7, vec![]));
     assert_eq!(results(&quiet), []);
+}
+
+/// Opens a session at offset 0 of the three partitions, in which the epochs 1 and 2 find no change.
+fn idle_session(client: &mut Connection, id: Uuid) -> i32 {
+    let all = vec![by_id(id, (0..3).map(|index| partition(index, 0)).collect())];
+    let session = client.call(IDS, &fetch_request(0, 0, all)).session_id;
+    for epoch in 1..=2 {
+        let quiet = client.call(IDS, &fetch_request(session, epoch, vec![]));
+        assert_eq!((quiet.error_code, results(&quiet)), (NONE, vec![]));
+    }
+    session
+}
+
+#[test]
+fn idle_partitions_of_a_session_add_up_to_the_minimum_size_and_keep_their_order() {
+    let (broker, mut client, id) = broker_with_topic();
+    let session = idle_session(&mut client, id);
+    let waiting = fetch_request(session, 3, vec![]).with_max_wait_ms(FOR_EVER_MS);
+    client
+        .send(&frame(IDS, 1, &waiting.with_min_bytes(3000)))
+        .unwrap();
+    let mut producer = Connection::open(&broker);
+    for index in [2, 0, 2] {
+        assert!(client.is_silent(std::time::Duration::from_millis(100)));
+        let mut request = produce("story", 1, &[&[7; 1000]]);
+        request.topic_data[0].partition_data[0].index = index;
+        producer.call(9, &request);
+    }
+    let rows = results(&client.receive_response(IDS).1);
+    assert!(
+        matches!(rows[..], [(0, NONE, 1, 1..), (2, NONE, 2, 1..)]),
+        "{rows:?}"
+    );
+}
+
+#[test]
+fn an_idle_partition_of_a_session_reports_a_new_log_start_offset() {
+    let (_broker, mut client, id) = broker_with_topic();
+    let session = idle_session(&mut client, id);
+    client.produce("story", 1, &[b"one"]);
+    let past = vec![by_id(id, vec![partition(0, 1)])];
+    client.call(IDS, &fetch_request(session, 3, past));
+    client.call(IDS, &fetch_request(session, 4, vec![]));
+    assert_eq!(delete_records(&mut client, "story", 1), (NONE, 1));
+    let news = client.call(IDS, &fetch_request(session, 5, vec![]));
+    assert_eq!(results(&news), [(0, NONE, 1, 0)]);
+    assert_eq!(news.responses[0].partitions[0].log_start_offset, 1);
+}
+
+#[test]
+fn the_deletion_of_an_idle_topic_ends_the_wait_of_its_session() {
+    let (broker, mut client, id) = broker_with_topic();
+    let session = idle_session(&mut client, id);
+    let waiting = fetch_request(session, 3, vec![]).with_max_wait_ms(FOR_EVER_MS);
+    client.send(&frame(IDS, 1, &waiting)).unwrap();
+    assert!(client.is_silent(std::time::Duration::from_millis(200)));
+    delete_topic(&mut Connection::open(&broker), "story");
+    let rows = results(&client.receive_response(IDS).1);
+    assert!(
+        !rows.is_empty() && rows.iter().all(|row| row.1 != NONE),
+        "{rows:?}"
+    );
+    // The error of Apache Kafka depends on how far the deletion has come.
+    let is_unknown = rows.iter().all(|row| row.1 == UNKNOWN_TOPIC_OR_PARTITION);
+    assert!(
+        is_unknown || broker.kind() == BrokerKind::ApacheKafka,
+        "{rows:?}"
+    );
+}
+
+#[test]
+fn a_new_acl_applies_to_the_idle_partitions_of_a_session() {
+    let broker = Broker::start_with(&[
+        (
+            "authorizer.class.name",
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        ),
+        ("allow.everyone.if.no.acl.found", "true"),
+    ]);
+    let mut client = Connection::open(&broker);
+    let id = client.create_topic_with_leaders("story", 3);
+    let session = idle_session(&mut client, id);
+    let (topic, literal, read, deny) = (2, 3, 3, 2);
+    let denial = AclCreation::default()
+        .with_resource_type(topic)
+        .with_resource_name("story".into())
+        .with_resource_pattern_type(literal)
+        .with_principal("User:*".into())
+        .with_host("*".into())
+        .with_operation(read)
+        .with_permission_type(deny);
+    let created = client.call(
+        3,
+        &CreateAclsRequest::default().with_creations(vec![denial]),
+    );
+    assert_eq!(created.results[0].error_code, NONE);
+    let mut epoch = 2;
+    wait_until("the session is refused all partitions", || {
+        epoch += 1;
+        let rows = results(&client.call(IDS, &fetch_request(session, epoch, vec![])));
+        rows == [0, 1, 2].map(|index| (index, TOPIC_AUTHORIZATION_FAILED, -1, 0))
+    });
 }
 
 #[test]

@@ -1,11 +1,15 @@
 //! Who sends a fetch request, which decides how far it may read.
 
+use std::time::Instant;
+
 use kafka_protocol::messages::FetchRequest;
 
 use super::version::{carries_replica_state, may_read_from_followers};
+use crate::api::state::fetch_session::requested::FetchPosition;
 use crate::base::NodeId;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::replica::partition::FetchIsolation;
+use crate::replica::partition::follower_progress::FollowerFetch;
 
 const CONSUMER_REPLICA_ID: i32 = -1;
 /// The replica id of a consumer that may read from any replica (ReplicaVerificationTool).
@@ -56,6 +60,24 @@ impl FetchClient {
             | Self::DebuggingConsumer(isolation) => isolation,
             Self::Follower { .. } => FetchIsolation::LogEnd,
         }
+    }
+
+    /// What a position shows about the log of this client, if it is a follower.
+    pub(super) fn follower_fetch(
+        self,
+        position: &FetchPosition,
+        received: Instant,
+    ) -> Option<FollowerFetch> {
+        let Self::Follower { id, broker_epoch } = self else {
+            return None;
+        };
+        Some(FollowerFetch {
+            follower: id,
+            broker_epoch,
+            log_start_offset: position.log_start_offset,
+            log_end_offset: position.fetch_offset,
+            received,
+        })
     }
 
     pub(super) fn is_follower(self) -> bool {

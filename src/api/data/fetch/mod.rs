@@ -47,10 +47,12 @@ use self::version::carries_topic_ids;
 use crate::api::context::RequestContext;
 use crate::api::data::traffic;
 use crate::api::serve::{Refuse, Reply};
+use crate::api::state::fetch_session::parked::ReadConditions;
 use crate::api::state::fetch_session::{FetchContext, SessionUse};
 use crate::os::clock;
 use crate::protocol::error::Refusal;
 use crate::protocol::fetch::FetchResponseFrame;
+use crate::replica::partition::wait_list::WaitRegistration;
 use crate::security::acl::{Operation, Resource};
 
 impl Refuse for FetchRequest {
@@ -103,7 +105,11 @@ pub(in crate::api) async fn fetch(
     let requested = partitions::requested_partitions(&ctx, &request);
     let sessions = &ctx.broker.fetch_sessions;
     let now = clock::now();
-    let opened = sessions.new_context(&request, by_id, requested, ctx.image(), now);
+    let options = ctx.node.options.current();
+    let selects = options.config.selects_replicas_by_rack();
+    let rack = ClientRack::new(&ctx, &request.rack_id, selects && !request.is_replication());
+    let conditions = read_conditions(&ctx, &request, &rack);
+    let opened = sessions.new_context(&request, by_id, requested, conditions, ctx.image(), now);
     let FetchContext {
         partitions,
         session_use,
@@ -112,15 +118,13 @@ pub(in crate::api) async fn fetch(
         Err(code) => return Ok(error_response(code).into()),
     };
     let client = FetchClient::from_request(&request, ctx.version)?;
-    let options = ctx.node.options.current();
     let of_quota = ctx
         .throttle
         .as_ref()
         .map_or(i32::MAX, |it| it.fetch_bytes_max());
     let limits = FetchLimits::from_request(&request, options.config.fetch_max_bytes.min(of_quota));
-    let selects = options.config.selects_replicas_by_rack();
     let mut fetch = PendingFetch {
-        rack: ClientRack::new(&ctx, &request.rack_id, selects && !client.is_follower()),
+        rack,
         needs_high_watermarks: selects && client.is_follower(),
         partitions: partitions::resolve_partitions(&ctx, client, partitions),
         ctx,
@@ -143,6 +147,25 @@ pub(in crate::api) async fn fetch(
     })
 }
 
+fn read_conditions(
+    ctx: &RequestContext,
+    request: &FetchRequest,
+    rack: &ClientRack,
+) -> ReadConditions {
+    let (state, authorizer) = (&request.replica_state, ctx.node.authorizer.as_ref());
+    ReadConditions {
+        version: ctx.version,
+        isolation_level: request.isolation_level,
+        replica: (
+            request.replica_id.0,
+            state.replica_id.0,
+            state.replica_epoch,
+        ),
+        access: authorizer.map(|_| (ctx.session.peer, ctx.image().acls.version())),
+        may_be_redirected: rack.has_nearby_brokers(),
+    }
+}
+
 /// Whether a request names another broker as its sender, and has the permission of a broker.
 fn is_from_broker(ctx: &RequestContext, request: &FetchRequest) -> bool {
     let Ok(FetchClient::Follower { id, .. }) = FetchClient::from_request(request, ctx.version)
@@ -163,19 +186,11 @@ impl PendingFetch {
 
     /// Reads again whenever a partition changes, until there are enough bytes or the time is over.
     /// A follower also gets a new log start offset at once, because DeleteRecords waits for it.
-    async fn wait_for_records(mut self, log_starts: i64) -> FetchResponseFrame {
+    async fn wait_for_records(mut self, mut log_starts: i64) -> FetchResponseFrame {
         let deadline = self.deadline();
         let waker = Arc::new(Notify::new());
-        let partitions = self.partitions.iter();
-        let replicas = partitions.filter_map(|partition| partition.replica.as_ref().ok());
-        let for_commits = replicas.clone().filter(|_| self.needs_high_watermarks);
-        let for_commits = for_commits.map(|replica| replica.waiters().register(&waker));
-        let waiting = replicas.map(|replica| match self.client.is_follower() {
-            true => replica.log_end_waiters().register(&waker),
-            false => replica.waiters().register(&waker),
-        });
-        let _registrations: Vec<_> = waiting.chain(for_commits).collect();
-        let parked = self.session_use.parked_changes();
+        let mut registrations: Vec<_> = self.register(&self.partitions, &waker).collect();
+        let parked = self.session_use.parked_activity();
         let mut late = false;
         loop {
             // The waker is registered before this read, so that no append in between is missed.
@@ -188,17 +203,51 @@ impl PendingFetch {
             let retry_time = self.throttle.retry_time(deadline);
             tokio::select! {
                 biased;
-                Some(()) = OptionFuture::from(parked.as_ref().map(|it| it.wait_for_any())) => {
-                    let changed = self.session_use.unpark_changed();
-                    self.partitions.extend(partitions::resolve_partitions(&self.ctx, self.client, changed));
-                    // The waker is not registered with these partitions, so the wait ends here.
-                    late = true;
+                Some(()) = OptionFuture::from(parked.as_ref().map(|it| it.wait_for_change())) => {
+                    late = !self.add_changed(&waker, &mut registrations, &mut log_starts);
                 }
                 () = waker.notified() => {}
                 () = clock::sleep_until(retry_time.unwrap_or(deadline)) => late = retry_time.is_none(),
                 () = self.ctx.node.shutdown.stopped() => late = true,
             }
         }
+    }
+
+    /// Has `waker` notified of the changes of these partitions that concern the client.
+    fn register(
+        &self,
+        partitions: &[ResolvedPartition],
+        waker: &Arc<Notify>,
+    ) -> impl Iterator<Item = WaitRegistration> {
+        let replicas = partitions.iter().filter_map(|it| it.replica.as_ref().ok());
+        let for_commits = replicas.clone().filter(|_| self.needs_high_watermarks);
+        let for_commits = for_commits.map(|replica| replica.waiters().register(waker));
+        let waiting = replicas.map(|replica| match self.client.is_follower() {
+            true => replica.log_end_waiters().register(waker),
+            false => replica.waiters().register(waker),
+        });
+        waiting.chain(for_commits)
+    }
+
+    /// Adds the skipped partitions that have changed to those that the request reads and waits for.
+    /// Returns false if the wait ends, because a replica is gone or the session has a newer request.
+    fn add_changed(
+        &mut self,
+        waker: &Arc<Notify>,
+        registrations: &mut Vec<WaitRegistration>,
+        log_starts: &mut i64,
+    ) -> bool {
+        let Some((changed, sent_starts)) = self.session_use.unpark_changed() else {
+            return false;
+        };
+        *log_starts = sent_starts.into_iter().fold(*log_starts, i64::wrapping_add);
+        let changed = partitions::resolve_changed_partitions(&self.ctx, self.client, changed);
+        let has_replicas = changed.iter().all(|it| it.replica.is_ok());
+        registrations.extend(self.register(&changed, waker));
+        self.partitions.extend(changed);
+        self.partitions
+            .sort_by_key(|it| (it.is_refused(), it.requested.rank));
+        has_replicas
     }
 
     fn deadline(&self) -> Instant {
@@ -211,7 +260,7 @@ impl PendingFetch {
         self.max_wait_ms <= 0
             || has_min_bytes(results, self.limits.min_bytes)
             || (self.partitions.iter().all(ResolvedPartition::is_refused)
-                && self.session_use.parked_changes().is_none())
+                && self.session_use.parked_activity().is_none())
             || results.iter().any(|outcome| outcome.must_respond)
             || (self.needs_high_watermarks && self.has_unsent_high_watermark(results))
     }
@@ -245,7 +294,7 @@ impl PendingFetch {
                 }
             }
         }
-        response::build_response(ctx, self.partitions, results, session_use, is_follower)
+        response::build_response(ctx, self.partitions, results, session_use, self.client)
     }
 }
 

@@ -55,6 +55,7 @@ pub(super) fn requested_partitions(
                 key: RequestedKey { topic, index },
                 topic_name: name.clone(),
                 position: fetch_position(partition),
+                rank: 0,
             };
             let next = requested.len();
             // Most requests have a single partition, which needs no search for duplicates.
@@ -139,6 +140,25 @@ pub(super) fn resolve_partitions(
         partitions.push(ResolvedPartition { requested, replica });
     }
     partitions.sort_by_key(ResolvedPartition::is_refused);
+    partitions
+}
+
+/// Finds the replicas of partitions that have changed while a request was waiting. A topic may have
+/// been deleted since the request began.
+pub(super) fn resolve_changed_partitions(
+    ctx: &RequestContext,
+    client: FetchClient,
+    changed: Vec<RequestedPartition>,
+) -> Vec<ResolvedPartition> {
+    let mut partitions = resolve_partitions(ctx, client, changed);
+    for partition in partitions.iter_mut().filter(|it| it.replica.is_err()) {
+        let name = partition.requested.topic_name.as_deref();
+        let id = name.and_then(|name| ctx.image().topics.topic_id(name));
+        let latest = ctx.node.metadata.borrow();
+        if id.is_some_and(|id| latest.image.topics.topic_by_id(id).is_none()) {
+            partition.replica = Err(ErrorCode::UnknownTopicOrPartition);
+        }
+    }
     partitions
 }
 

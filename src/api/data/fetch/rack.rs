@@ -23,9 +23,13 @@ impl ClientRack {
         Self { is_named, nearby }
     }
 
+    pub(super) fn has_nearby_brokers(&self) -> bool {
+        !self.nearby.is_empty()
+    }
+
     /// The follower that should serve the client instead of this leader.
     pub(super) fn preferred_replica(&self, partition: &Partition, offset: i64) -> Option<NodeId> {
-        if self.nearby.is_empty() {
+        if !self.has_nearby_brokers() {
             return None;
         }
         partition.preferred_read_replica(&self.nearby, offset)

@@ -17,7 +17,6 @@ use crate::base::{LeaderEpoch, NodeId};
 use crate::log::read::{LogSlice, LookupResult, ReadRange, ReadableBytes};
 use crate::protocol::chunk::FileSlice;
 use crate::protocol::error::ErrorCode;
-use crate::replica::partition::follower_progress::FollowerFetch;
 use crate::replica::partition::isr::LeaderAndIsr;
 use crate::replica::partition::leader_contact::Referral;
 use crate::replica::partition::{FetchIsolation, LogOffsetSnapshot, Partition};
@@ -37,6 +36,11 @@ pub(super) struct PartitionResult {
 impl PartitionResult {
     pub(super) fn record_bytes(&self) -> usize {
         self.records.as_ref().map_or(0, |slice| slice.len)
+    }
+
+    /// Whether the result has nothing but the offsets of the partition.
+    pub(super) fn has_only_offsets(&self) -> bool {
+        self.records.is_none() && self.data.error_code == 0 && !self.must_respond
     }
 
     fn new(index: i32) -> Self {
@@ -203,20 +207,12 @@ async fn read_log(
     let position = &requested.position;
     let max_bytes = usize::try_from(position.max_bytes.min(space.bytes_left));
     let diverging = diverging_epoch(position, partition)?;
-    if let (FetchClient::Follower { id, broker_epoch }, Some(received), None) =
-        (reader, received, &diverging)
-    {
+    let fetch = received.and_then(|at| reader.follower_fetch(position, at));
+    if let (Some(fetch), None) = (fetch, &diverging) {
         let log = partition.reader();
         if !(log.log_start_offset()..=log.log_end_offset()).contains(&position.fetch_offset) {
             return Err(ErrorCode::OffsetOutOfRange);
         }
-        let fetch = FollowerFetch {
-            follower: id,
-            broker_epoch,
-            log_start_offset: position.log_start_offset,
-            log_end_offset: position.fetch_offset,
-            received,
-        };
         partition
             .record_follower_fetch(&fetch, epoch)
             .map_err(partition_error)?;

@@ -10,6 +10,7 @@ use kafka_protocol::messages::{BrokerId, FetchResponse};
 use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 
+use super::client::FetchClient;
 use super::partitions::ResolvedPartition;
 use super::read::PartitionResult;
 use super::version::{
@@ -23,6 +24,7 @@ use crate::base::NodeId;
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::fetch::FetchResponseFrame;
+use crate::replica::partition::idle_reads::EmptyRead;
 
 /// Builds the response and updates the fetch session.
 pub(super) fn build_response(
@@ -30,7 +32,7 @@ pub(super) fn build_response(
     partitions: Vec<ResolvedPartition>,
     results: Vec<PartitionResult>,
     session_use: &SessionUse,
-    is_follower: bool,
+    client: FetchClient,
 ) -> FetchResponseFrame {
     let mut read: Vec<(ResolvedPartition, PartitionResult)> =
         partitions.into_iter().zip(results).collect();
@@ -43,9 +45,9 @@ pub(super) fn build_response(
     }
     let session_id = match session_use {
         SessionUse::Sessionless => NO_SESSION,
-        SessionUse::New => open_session(ctx, &read, is_follower),
+        SessionUse::New => open_session(ctx, &read, client.is_follower()),
         SessionUse::Existing { session, epoch } => {
-            match continue_session(session, *epoch, &mut read, is_follower) {
+            match continue_session(session, *epoch, &mut read, client) {
                 Ok(id) => id,
                 Err(refused) => return refused,
             }
@@ -100,7 +102,7 @@ fn continue_session(
     session: &Arc<Mutex<FetchSession>>,
     epoch: i32,
     read: &mut Vec<(ResolvedPartition, PartitionResult)>,
-    is_follower: bool,
+    client: FetchClient,
 ) -> Result<i32, FetchResponseFrame> {
     let mut session = session.lock();
     if !session.is_latest_request(epoch) {
@@ -108,16 +110,21 @@ fn continue_session(
         refused.response.session_id = session.id();
         return Err(refused);
     }
-    // Without records, requests are so rare that each reads all partitions anyway.
-    let parks = is_follower && read.iter().any(|(_, outcome)| outcome.record_bytes() > 0);
+    let now = clock::now();
     read.retain(|(partition, outcome)| {
-        let key = &partition.requested.key;
-        let is_sent = session.must_send(key, &outcome.data, outcome.record_bytes());
-        if parks
-            && !is_sent
+        let (requested, data) = (&partition.requested, &outcome.data);
+        let is_sent = session.must_send(&requested.key, data, outcome.record_bytes());
+        if outcome.has_only_offsets()
             && let Ok(replica) = &partition.replica
         {
-            session.park_if_idle(key, replica);
+            let read = EmptyRead {
+                fetch_offset: requested.position.fetch_offset,
+                leader_epoch: requested.position.current_leader_epoch,
+                log_start_offset: data.log_start_offset,
+                high_watermark: data.high_watermark,
+                follower: client.follower_fetch(&requested.position, now),
+            };
+            session.park(requested.rank, &read, replica);
         }
         is_sent
     });

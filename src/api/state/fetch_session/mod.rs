@@ -6,7 +6,7 @@
 //! session is evicted only when a new one needs its slot (org.apache.kafka.server.FetchSession,
 //! FetchManager).
 
-mod parked;
+pub(in crate::api) mod parked;
 pub(in crate::api) mod requested;
 
 use std::collections::{BTreeMap, HashMap};
@@ -17,11 +17,14 @@ use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use parking_lot::Mutex;
 
+use crate::base::FastMap;
 use crate::metadata::image::MetadataImage;
 use crate::os::random;
 use crate::protocol::error::ErrorCode;
 use crate::replica::partition::Partition;
-use parked::{Parked, ParkedChanges};
+use crate::replica::partition::idle_reads::EmptyRead;
+use crate::replica::partition::parked_fetch::SessionActivity;
+use parked::{Parked, ReadConditions};
 use requested::{RequestedKey, RequestedPartition};
 
 /// An unused session may be evicted after this time. A session in use may be evicted once it is
@@ -69,12 +72,12 @@ pub(in crate::api) struct FetchSession {
     id: i32,
     epoch: i32,
     uses_topic_ids: bool,
-    positions: HashMap<RequestedKey, u64>,
+    ranks: FastMap<RequestedKey, u64>,
     /// The partitions in reading order; one that returned records moves to the end.
     partitions: BTreeMap<u64, CachedPartition>,
     /// The rest of the partitions, which requests skip.
     parked: Parked<CachedPartition>,
-    next_position: u64,
+    next_rank: u64,
 }
 
 /// A partition of a session, with the offsets that were last sent to the client.
@@ -118,10 +121,10 @@ impl SessionUse {
         matches!(self, Self::Existing { .. })
     }
 
-    /// The changes of the partitions that the request skips; `None` if it reads all.
-    pub(in crate::api) fn parked_changes(&self) -> Option<Arc<ParkedChanges>> {
+    /// Reports changes of the partitions that the request skips; `None` if it reads all.
+    pub(in crate::api) fn parked_activity(&self) -> Option<Arc<SessionActivity>> {
         match self {
-            Self::Existing { session, .. } => session.lock().parked.changes(),
+            Self::Existing { session, .. } => session.lock().parked.activity(),
             Self::Sessionless | Self::New => None,
         }
     }
@@ -137,23 +140,30 @@ impl SessionUse {
         let session = session.lock();
         current.any(|(key, high_watermark)| {
             let cached = session
-                .positions
+                .ranks
                 .get(key)
                 .and_then(|at| session.partitions.get(at));
             cached.is_some_and(|it| it.high_watermark < high_watermark)
         })
     }
 
-    /// Returns the skipped partitions that have changed, which the request must read too.
-    pub(in crate::api) fn unpark_changed(&self) -> Vec<RequestedPartition> {
-        let Self::Existing { session, .. } = self else {
-            return Vec::new();
+    /// Returns the skipped partitions that have changed, which the request must read too, each with the
+    /// log start offset that the client has. `None` if the changes belong to a newer request.
+    pub(in crate::api) fn unpark_changed(&self) -> Option<(Vec<RequestedPartition>, Vec<i64>)> {
+        let Self::Existing { session, epoch } = self else {
+            return None;
         };
         let mut session = session.lock();
+        if !session.is_latest_request(*epoch) {
+            return None;
+        }
         let changed = session.parked.take_changed();
-        let requested = changed.iter().map(|(_, it)| it.requested.clone()).collect();
+        let requested = changed
+            .iter()
+            .map(|(_, it)| (it.requested.clone(), it.log_start_offset));
+        let requested = requested.unzip();
         session.partitions.extend(changed);
-        requested
+        Some(requested)
     }
 }
 
@@ -172,13 +182,14 @@ impl FetchSessionCache {
         request: &FetchRequest,
         uses_topic_ids: bool,
         partitions: Vec<RequestedPartition>,
+        conditions: ReadConditions,
         image: &MetadataImage,
         now: Instant,
     ) -> Result<FetchContext, ErrorCode> {
         let (id, epoch) = (request.session_id, request.session_epoch);
         if epoch == INITIAL_EPOCH || epoch == FINAL_EPOCH {
             // A full fetch request closes the session that it names.
-            self.sessions.lock().remove(&id);
+            self.close(id);
             let session_use = match epoch {
                 FINAL_EPOCH => SessionUse::Sessionless,
                 _ => SessionUse::New,
@@ -190,20 +201,26 @@ impl FetchSessionCache {
         open.check_request(epoch, uses_topic_ids)?;
         let forgotten = requested::forgotten_partitions(request, uses_topic_ids);
         open.update_partitions(&partitions, forgotten);
-        if open.positions.is_empty() {
-            self.sessions.lock().remove(&id);
+        if open.ranks.is_empty() {
+            self.close(id);
             return Ok(FetchContext::new(partitions, SessionUse::Sessionless));
         }
         open.epoch = next_epoch(epoch);
-        // A partition is then recorded nearly as often as if the follower's requests were all held.
-        let interval = Duration::from_millis(request.max_wait_ms.try_into().unwrap_or(0)) / 2;
-        let due = open.parked.take_due(interval, now);
+        let due = open.parked.begin_request(conditions, now);
         open.partitions.extend(due);
         let partitions = open.requested_partitions(image);
-        self.record_session_use(id, open.positions.len(), now);
+        self.record_session_use(id, open.ranks.len(), now);
         drop(open);
         let session_use = SessionUse::Existing { session, epoch };
         Ok(FetchContext::new(partitions, session_use))
+    }
+
+    fn close(&self, id: i32) {
+        if id != NO_SESSION {
+            // The partitions of a large session are released without the lock of the cache.
+            let closed = self.sessions.lock().remove(&id);
+            drop(closed);
+        }
     }
 
     fn find(&self, id: i32) -> Option<Arc<Mutex<FetchSession>>> {
@@ -242,10 +259,10 @@ impl FetchSessionCache {
             id,
             epoch: next_epoch(INITIAL_EPOCH),
             uses_topic_ids: by_id,
-            positions: HashMap::new(),
+            ranks: FastMap::default(),
             partitions: BTreeMap::new(),
             parked: Parked::new(now),
-            next_position: 0,
+            next_rank: 0,
         };
         for (requested, data) in partitions {
             session.append(CachedPartition {
@@ -311,10 +328,10 @@ impl FetchSession {
         forgotten: impl Iterator<Item = RequestedKey>,
     ) {
         for requested in requested {
-            let position = self.positions.get(&requested.key);
+            let rank = self.ranks.get(&requested.key);
             self.partitions
-                .extend(position.and_then(|at| self.parked.take(*at)));
-            match position.and_then(|position| self.partitions.get_mut(position)) {
+                .extend(rank.and_then(|at| self.parked.take(*at)));
+            match rank.and_then(|rank| self.partitions.get_mut(rank)) {
                 Some(cached) => cached.requested.position = requested.position,
                 None => self.append(CachedPartition {
                     requested: requested.clone(),
@@ -324,19 +341,20 @@ impl FetchSession {
             }
         }
         for key in forgotten {
-            if let Some(position) = self.positions.remove(&key) {
-                self.partitions.remove(&position);
-                self.parked.take(position);
+            if let Some(rank) = self.ranks.remove(&key) {
+                self.partitions.remove(&rank);
+                self.parked.take(rank);
             }
         }
     }
 
-    fn append(&mut self, partition: CachedPartition) {
-        let position = self.next_position;
-        self.next_position += 1;
+    fn append(&mut self, mut partition: CachedPartition) {
+        let rank = self.next_rank;
+        partition.requested.rank = rank;
+        self.next_rank += 1;
         let key = partition.requested.key.clone();
-        self.positions.insert(key, position);
-        self.partitions.insert(position, partition);
+        self.ranks.insert(key, rank);
+        self.partitions.insert(rank, partition);
     }
 
     fn requested_partitions(&mut self, image: &MetadataImage) -> Vec<RequestedPartition> {
@@ -347,26 +365,9 @@ impl FetchSession {
         all.collect()
     }
 
-    /// Lets later requests of a follower skip a partition, if all its records are fetched and committed.
-    pub(in crate::api) fn park_if_idle(&mut self, key: &RequestedKey, replica: &Partition) {
-        let position = self.positions.get(key);
-        let Some((position, cached)) = position.and_then(|at| self.partitions.remove_entry(at))
-        else {
-            return;
-        };
-        let fetched = cached.requested.position;
-        let sent = (cached.log_start_offset, cached.high_watermark);
-        // The check follows the registration, so that no change in between is missed.
-        self.parked
-            .insert(position, cached, replica.log_end_waiters());
-        let log = replica.reader();
-        let (start, end) = (log.log_start_offset(), log.log_end_offset());
-        let is_idle = sent == (start, end)
-            && fetched.fetch_offset == end
-            && replica.check_leader(fetched.current_leader_epoch).is_ok();
-        if !is_idle {
-            self.partitions.extend(self.parked.take(position));
-        }
+    /// Lets later requests skip a partition after a read without records, until it changes.
+    pub(in crate::api) fn park(&mut self, rank: u64, read: &EmptyRead, replica: &Partition) {
+        self.parked.park(rank, read, replica, &mut self.partitions);
     }
 
     /// Returns whether a partition has changed and must be in the response, and stores its offsets.
@@ -377,8 +378,8 @@ impl FetchSession {
         data: &PartitionData,
         record_bytes: usize,
     ) -> bool {
-        let position = self.positions.get(key).copied();
-        let Some(cached) = position.and_then(|at| self.partitions.get_mut(&at)) else {
+        let rank = self.ranks.get(key).copied();
+        let Some(cached) = rank.and_then(|at| self.partitions.get_mut(&at)) else {
             return true;
         };
         let has_changed = cached.high_watermark != data.high_watermark
@@ -390,7 +391,7 @@ impl FetchSession {
         cached.high_watermark = sent_high_watermark(data);
         cached.log_start_offset = data.log_start_offset;
         if record_bytes > 0
-            && let Some(cached) = position.and_then(|at| self.partitions.remove(&at))
+            && let Some(cached) = rank.and_then(|at| self.partitions.remove(&at))
         {
             self.append(cached);
         }

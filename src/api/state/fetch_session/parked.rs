@@ -1,130 +1,92 @@
-//! The partitions of a follower's session that its requests skip, because the follower has all their
-//! records. Without this, every replicated write would read all partitions that two brokers share.
+//! The partitions of a session that its requests skip, because the client has all their records and
+//! offsets. A request then costs only the partitions that have changed.
 //!
-//! A partition is read again when it changes or a request lists it. All are read again at an
-//! interval, since the leader takes their fetches as proof that the follower is in sync.
+//! A partition is read again when it changes, when a request lists it, or when a request has other
+//! [`ReadConditions`] than the one before.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::task::Wake;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use parking_lot::Mutex;
-use tokio::sync::Notify;
+use crate::replica::partition::Partition;
+use crate::replica::partition::idle_reads::EmptyRead;
+use crate::replica::partition::parked_fetch::{Parking, SessionActivity};
 
-use crate::replica::partition::wait_list::{WaitList, WaitRegistration};
+/// All that decides the result of a read without records, apart from the partition and the position.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::api) struct ReadConditions {
+    pub(in crate::api) version: i16,
+    pub(in crate::api) isolation_level: i8,
+    /// The id of the replica in both of its fields, and the broker epoch.
+    pub(in crate::api) replica: (i32, i32, i64),
+    /// With an authorizer: the client's end of the connection, and the version of the ACLs.
+    pub(in crate::api) access: Option<(SocketAddr, u64)>,
+    /// Whether the leader may direct the client to a follower. That depends on the fetches of
+    /// followers, so no partition is parked.
+    pub(in crate::api) may_be_redirected: bool,
+}
 
-/// Partitions by their position in the session.
+/// Partitions by their rank in the session.
 #[derive(Debug)]
 pub(super) struct Parked<T> {
-    partitions: BTreeMap<u64, (T, WaitRegistration)>,
-    changes: Arc<ParkedChanges>,
-    /// The time of the last request that has read all partitions.
-    all_read_at: Instant,
-}
-
-/// The parked partitions that have changed.
-#[derive(Debug, Default)]
-pub(in crate::api) struct ParkedChanges {
-    positions: Mutex<Vec<u64>>,
-    added: Notify,
-}
-
-impl ParkedChanges {
-    pub(in crate::api) async fn wait_for_any(&self) {
-        while self.positions.lock().is_empty() {
-            self.added.notified().await;
-        }
-    }
-}
-
-struct ChangeWaker {
-    changes: Arc<ParkedChanges>,
-    position: u64,
-}
-
-impl Wake for ChangeWaker {
-    fn wake(self: Arc<Self>) {
-        self.changes.positions.lock().push(self.position);
-        self.changes.added.notify_one();
-    }
+    partitions: BTreeMap<u64, (T, Parking)>,
+    activity: Arc<SessionActivity>,
+    conditions: ReadConditions,
 }
 
 impl<T> Parked<T> {
     pub(super) fn new(now: Instant) -> Self {
         Self {
             partitions: BTreeMap::new(),
-            changes: Arc::default(),
-            all_read_at: now,
+            activity: SessionActivity::new(now),
+            conditions: ReadConditions::default(),
         }
     }
 
     /// Returns `None` if no partition is parked.
-    pub(super) fn changes(&self) -> Option<Arc<ParkedChanges>> {
-        (!self.partitions.is_empty()).then(|| self.changes.clone())
+    pub(super) fn activity(&self) -> Option<Arc<SessionActivity>> {
+        (!self.partitions.is_empty()).then(|| self.activity.clone())
     }
 
-    pub(super) fn insert(&mut self, position: u64, partition: T, waiters: &Arc<WaitList>) {
-        let changes = self.changes.clone();
-        let registration =
-            waiters.register_once(Arc::new(ChangeWaker { changes, position }).into());
-        self.partitions.insert(position, (partition, registration));
+    /// Moves a partition here from those that requests read, if its replica allows that.
+    pub(super) fn park(
+        &mut self,
+        rank: u64,
+        read: &EmptyRead,
+        replica: &Partition,
+        active: &mut BTreeMap<u64, T>,
+    ) {
+        if !self.conditions.may_be_redirected
+            && let Some(parking) = replica.park(read, &self.activity, rank)
+            && let Some(partition) = active.remove(&rank)
+        {
+            self.partitions.insert(rank, (partition, parking));
+        }
     }
 
-    pub(super) fn take(&mut self, position: u64) -> Option<(u64, T)> {
-        Some((position, self.partitions.remove(&position)?.0))
+    pub(super) fn take(&mut self, rank: u64) -> Option<(u64, T)> {
+        Some((rank, self.partitions.remove(&rank)?.0))
     }
 
     pub(super) fn take_changed(&mut self) -> Vec<(u64, T)> {
-        let changed = std::mem::take(&mut *self.changes.positions.lock());
-        changed
-            .into_iter()
-            .filter_map(|position| self.take(position))
-            .collect()
+        let changed = self.activity.take_changed().into_iter();
+        changed.filter_map(|rank| self.take(rank)).collect()
     }
 
-    /// Takes the partitions that a new request must read: the changed ones, or all after `interval`.
-    pub(super) fn take_due(&mut self, interval: Duration, now: Instant) -> Vec<(u64, T)> {
+    /// Takes the partitions that a new request must read. It counts as a fetch of the others, so the
+    /// partitions that it lists or forgets must have been taken.
+    pub(super) fn begin_request(
+        &mut self,
+        conditions: ReadConditions,
+        now: Instant,
+    ) -> Vec<(u64, T)> {
         let mut due = self.take_changed();
-        if now >= self.all_read_at + interval {
-            self.all_read_at = now;
+        if std::mem::replace(&mut self.conditions, conditions) != conditions {
             let rest = std::mem::take(&mut self.partitions).into_iter();
-            due.extend(rest.map(|(position, (partition, _))| (position, partition)));
+            due.extend(rest.map(|(rank, (partition, _))| (rank, partition)));
         }
+        self.activity.record_request(now);
         due
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use futures_util::FutureExt;
-
-    use super::*;
-    use crate::os::clock;
-
-    const SECOND: Duration = Duration::from_secs(1);
-
-    #[test]
-    fn a_partition_is_due_after_a_change_or_after_the_interval() {
-        let (now, [busy, idle]) = (clock::now(), <[Arc<WaitList>; 2]>::default());
-        let mut parked = Parked::new(now);
-        parked.insert(0, "busy", &busy);
-        parked.insert(1, "idle", &idle);
-        let changes = parked.changes().unwrap();
-        assert_eq!(parked.take_due(SECOND, now), []);
-        busy.wake_all();
-        assert!(changes.wait_for_any().now_or_never().is_some());
-        assert_eq!(parked.take_due(SECOND, now), [(0, "busy")]);
-        assert!(changes.wait_for_any().now_or_never().is_none());
-        assert_eq!(parked.take_due(SECOND, now + SECOND), [(1, "idle")]);
-        assert!(parked.changes().is_none());
-    }
-
-    #[test]
-    fn the_session_of_a_lost_follower_is_woken_once() {
-        let (mut parked, waiters) = (Parked::new(clock::now()), Arc::default());
-        parked.insert(0, (), &waiters);
-        (0..3).for_each(|_| waiters.wake_all());
-        assert_eq!(*parked.changes.positions.lock(), [0]);
     }
 }

@@ -40,6 +40,8 @@ pub(in crate::api) struct RequestedPartition {
     /// The topic's name, even after its deletion; `None` while the topic id is unknown.
     pub(in crate::api) topic_name: Option<Arc<str>>,
     pub(in crate::api) position: FetchPosition,
+    /// Orders the partitions of a session for reading; 0 outside of a session.
+    pub(in crate::api) rank: u64,
 }
 
 impl RequestedPartition {

@@ -12,6 +12,7 @@ const INVALID_EPOCH: Option<ErrorCode> = Some(ErrorCode::InvalidFetchSessionEpoc
 struct Scenario {
     sessions: FetchSessionCache,
     image: MetadataImage,
+    conditions: ReadConditions,
     now: Instant,
 }
 
@@ -19,6 +20,7 @@ fn scenario(slots: i32) -> Scenario {
     Scenario {
         sessions: FetchSessionCache::new(slots),
         image: MetadataImage::default(),
+        conditions: ReadConditions::default(),
         now: clock::now(),
     }
 }
@@ -37,6 +39,7 @@ fn requested_partition(index: i32, fetch_offset: i64) -> RequestedPartition {
             last_fetched_epoch: -1,
             max_bytes: 1000,
         },
+        rank: 0,
     }
 }
 
@@ -79,8 +82,14 @@ impl Scenario {
             .with_session_id(id)
             .with_session_epoch(epoch)
             .with_forgotten_topics_data(vec![forgotten]);
-        self.sessions
-            .new_context(&request, false, changes, &self.image, self.now)
+        self.sessions.new_context(
+            &request,
+            false,
+            changes,
+            self.conditions,
+            &self.image,
+            self.now,
+        )
     }
 
     fn continue_session(&self, id: i32, epoch: i32) -> (Arc<Mutex<FetchSession>>, Vec<i32>) {
@@ -130,9 +139,14 @@ fn a_session_of_topic_names_refuses_topic_ids() {
     let request = FetchRequest::default()
         .with_session_id(id)
         .with_session_epoch(1);
-    let mixed = story
-        .sessions
-        .new_context(&request, true, Vec::new(), &story.image, story.now);
+    let mixed = story.sessions.new_context(
+        &request,
+        true,
+        Vec::new(),
+        story.conditions,
+        &story.image,
+        story.now,
+    );
     assert_eq!(mixed.err(), Some(ErrorCode::FetchSessionTopicIdError));
     story.continue_session(id, 1);
 }

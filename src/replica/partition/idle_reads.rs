@@ -1,0 +1,102 @@
+//! Decides whether a fetch session may skip a partition until its next change.
+
+use std::sync::Arc;
+
+use super::follower_progress::FollowerFetch;
+use super::parked_fetch::{Parking, SessionActivity};
+use super::partition::Partition;
+
+/// A successful read without records, whose offsets the client has.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EmptyRead {
+    pub(crate) fetch_offset: i64,
+    /// The leader epoch that the client expects, or -1.
+    pub(crate) leader_epoch: i32,
+    pub(crate) log_start_offset: i64,
+    pub(crate) high_watermark: i64,
+    pub(crate) follower: Option<FollowerFetch>,
+}
+
+impl Partition {
+    /// Parks the partition in a session, unless another read could have another result. Only a leader
+    /// does so, because the response of a follower also depends on the time.
+    pub(crate) fn park(
+        &self,
+        read: &EmptyRead,
+        session: &Arc<SessionActivity>,
+        rank: u64,
+    ) -> Option<Parking> {
+        let is_unchanged = || {
+            let is_leader = self.check_leader(read.leader_epoch).is_ok();
+            let offsets = self.offsets();
+            // A consumer that waits for an open transaction is not parked, since only changes of the
+            // high watermark are signalled, not those of the last stable offset.
+            let end_offset = match read.follower {
+                Some(_) => offsets.log_end_offset,
+                None => offsets.high_watermark,
+            };
+            is_leader
+                && end_offset <= read.fetch_offset
+                && offsets.log_start_offset == read.log_start_offset
+                && offsets.high_watermark == read.high_watermark
+        };
+        if !is_unchanged() {
+            return None;
+        }
+        // A high watermark at the log end moves only after an append.
+        let is_follower = read.follower.is_some();
+        let awaits_commits = !is_follower || read.high_watermark < read.fetch_offset;
+        let lists = [
+            is_follower.then_some(self.log_end_waiters()),
+            awaits_commits.then_some(self.waiters()),
+        ];
+        let parking = Parking::new(session, rank, lists);
+        // This check follows the registration, so that no change in between is missed.
+        let is_parked = is_unchanged()
+            && read
+                .follower
+                .is_none_or(|fetch| self.park_follower(&fetch, &parking));
+        is_parked.then_some(parking)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::config::LogConfig;
+    use crate::log::producers::TransactionVerification;
+    use crate::log::testkit::batch;
+    use crate::os::clock;
+    use crate::os::disk::TempDir;
+    use crate::replica::testkit::leader;
+
+    #[tokio::test]
+    async fn a_partition_is_parked_only_if_nothing_has_changed_since_the_read() {
+        let (dir, session) = (TempDir::new(), SessionActivity::new(clock::now()));
+        let partition = leader(&dir, LogConfig::default());
+        let parks = |fetch_offset, log_start_offset, high_watermark| {
+            let read = EmptyRead {
+                fetch_offset,
+                leader_epoch: 0,
+                log_start_offset,
+                high_watermark,
+                follower: None,
+            };
+            partition.park(&read, &session, 7).is_some()
+        };
+        assert!(parks(0, 0, 0));
+        let verification = TransactionVerification::NotRequired;
+        partition
+            .append(batch(3, 10), false, verification, true)
+            .await
+            .unwrap();
+        assert_eq!(
+            [parks(0, 0, 3), parks(3, 0, 0), parks(3, 0, 3)],
+            [false, false, true]
+        );
+        partition.delete_records(2).await.unwrap();
+        assert_eq!([parks(3, 0, 3), parks(3, 2, 3)], [false, true]);
+        partition.mark_offline();
+        assert!(!parks(3, 2, 3));
+    }
+}
