@@ -21,6 +21,9 @@ const REPLICA_STATE_SINCE: i16 = 15;
 /// The special timestamps of ListOffsets for the log start offset and the log end offset.
 const START_AND_END_TIMESTAMPS: [i64; 2] = [-2, -1];
 
+/// The session epoch of a request that neither has nor creates a session.
+const FINAL_EPOCH: i32 = -1;
+
 type PartitionKey = (TopicId, i32);
 
 /// What is the same in all fetches of a follower.
@@ -67,31 +70,69 @@ pub(crate) struct FetchedRecords {
     pub(crate) log_start_offset: i64,
 }
 
-/// The follower's side of a fetch session.
+/// The follower's side of a fetch session. A request costs only the partitions that have changed.
 #[derive(Debug, Default)]
 pub(crate) struct FollowerSession {
     /// The id that the leader has chosen; 0 without a session.
     id: i32,
     /// The epoch of the next request; 0 for a full request, which replaces the session.
     epoch: i32,
-    /// The positions in the leader's copy of the session, sorted by partition.
-    sent: Vec<(PartitionKey, FollowerPosition)>,
+    /// The positions for the next request.
+    positions: BTreeMap<PartitionKey, FollowerPosition>,
+    /// The partitions that have changed since the last request, and whether the leader's copy of the
+    /// session has them.
+    changed: BTreeMap<PartitionKey, bool>,
     full_requests: usize,
 }
 
 impl FollowerSession {
-    /// Makes the next request a full one. This is required after a request without a response.
-    pub(crate) fn reset(&mut self) {
-        self.epoch = 0;
+    /// Requests that list all their partitions, and leave no session in the leader.
+    pub(crate) fn sessionless() -> Self {
+        Self {
+            epoch: FINAL_EPOCH,
+            ..Self::default()
+        }
     }
 
-    /// Builds the request for these positions, which are sorted by partition.
-    pub(crate) fn request(
-        &mut self,
-        positions: Vec<(PartitionKey, FollowerPosition)>,
-        version: i16,
-        settings: &FetchSettings,
-    ) -> FetchRequest {
+    /// Makes the next request a full one. This is required after a request without a response.
+    pub(crate) fn reset(&mut self) {
+        self.epoch = self.epoch.min(0);
+    }
+
+    /// Adds a partition to the next requests, or changes its position.
+    pub(crate) fn set(&mut self, key: PartitionKey, position: FollowerPosition) {
+        let before = self.positions.insert(key, position);
+        if before != Some(position) {
+            self.changed.entry(key).or_insert_with(|| before.is_some());
+        }
+    }
+
+    pub(crate) fn remove(&mut self, key: PartitionKey) {
+        if self.positions.remove(&key).is_some() && !*self.changed.entry(key).or_insert(true) {
+            self.changed.remove(&key);
+        }
+    }
+
+    pub(crate) fn contains(&self, key: PartitionKey) -> bool {
+        self.positions.contains_key(&key)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.positions.is_empty()
+    }
+
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = PartitionKey> {
+        self.positions.keys().copied()
+    }
+
+    /// Whether the last request has left the partition in the leader's copy of the session.
+    pub(crate) fn leader_has(&self, key: PartitionKey) -> bool {
+        let changed = self.changed.get(&key).copied();
+        changed.unwrap_or_else(|| self.contains(key))
+    }
+
+    /// Builds the next request.
+    pub(crate) fn request(&mut self, version: i16, settings: &FetchSettings) -> FetchRequest {
         let mut request = FetchRequest::default()
             .with_session_id(self.id)
             .with_session_epoch(self.epoch)
@@ -103,57 +144,57 @@ impl FollowerSession {
         } else {
             request.replica_id = BrokerId(settings.follower.0);
         }
-        if self.epoch == 0 {
+        let changed = std::mem::take(&mut self.changed);
+        if self.epoch <= 0 {
             // A leader without a free session fills each response in the order of the request.
-            let (last, first) = positions.split_at(self.full_requests % positions.len().max(1));
+            let all = self.positions.iter();
+            let first = self.full_requests % all.len().max(1);
             self.full_requests += 1;
-            for entry in first.iter().chain(last) {
-                add_partition(&mut request, entry, settings);
+            for (key, position) in all.clone().skip(first).chain(all.take(first)) {
+                add_partition(&mut request, *key, position, settings);
             }
         } else {
-            let mut sent = self.sent.iter().peekable();
-            for entry in &positions {
-                while let Some((key, _)) = sent.next_if(|(key, _)| *key < entry.0) {
-                    forget_partition(&mut request, *key);
-                }
-                if sent.next_if(|(key, _)| *key == entry.0) != Some(entry) {
-                    add_partition(&mut request, entry, settings);
+            for key in changed.into_keys() {
+                match self.positions.get(&key) {
+                    Some(position) => add_partition(&mut request, key, position, settings),
+                    None => forget_partition(&mut request, key),
                 }
             }
-            sent.for_each(|(key, _)| forget_partition(&mut request, *key));
         }
-        self.sent = positions;
         request
     }
 
-    /// Returns the results in the response to the last request. Unchanged partitions have none.
+    /// Returns the results in the response to the last request. Unchanged partitions have none, nor
+    /// have those that were removed since.
     pub(crate) fn read_response(
         &mut self,
         response: FetchResponse,
     ) -> Result<BTreeMap<PartitionKey, Fetched>, ErrorCode> {
         ErrorCode::check(response.error_code).inspect_err(|_| self.reset())?;
-        self.id = response.session_id;
-        self.epoch = match self.id {
-            0 => 0,
-            _ => self.epoch.checked_add(1).unwrap_or(1),
-        };
+        if self.epoch != FINAL_EPOCH {
+            self.id = response.session_id;
+            self.epoch = match self.id {
+                0 => 0,
+                _ => self.epoch.checked_add(1).unwrap_or(1),
+            };
+        }
         let results = response.responses.into_iter().flat_map(|topic| {
             let id = TopicId(topic.topic_id.into());
             let partitions = topic.partitions.into_iter();
             partitions.map(move |data| ((id, data.partition_index), fetched(data)))
         });
-        let was_requested = |key| self.sent.binary_search_by_key(&key, |it| it.0).is_ok();
-        Ok(results.filter(|(key, _)| was_requested(*key)).collect())
+        Ok(results.filter(|(key, _)| self.contains(*key)).collect())
     }
 }
 
 fn add_partition(
     request: &mut FetchRequest,
-    ((topic, index), position): &(PartitionKey, FollowerPosition),
+    (topic, index): PartitionKey,
+    position: &FollowerPosition,
     settings: &FetchSettings,
 ) {
     let partition = FetchPartition::default()
-        .with_partition(*index)
+        .with_partition(index)
         .with_current_leader_epoch(position.leader_epoch.0)
         .with_fetch_offset(position.log_end_offset)
         .with_last_fetched_epoch(position.last_epoch.map_or(-1, |epoch| epoch.0))
@@ -258,7 +299,17 @@ mod tests {
             };
             ((TopicId(Uuid::ONE), *index), position)
         });
-        let request = session.request(positions.collect(), 18, &SETTINGS);
+        let positions: BTreeMap<_, _> = positions.collect();
+        let gone = session
+            .partitions()
+            .filter(|key| !positions.contains_key(key));
+        for key in gone.collect::<Vec<_>>() {
+            session.remove(key);
+        }
+        for (key, position) in positions {
+            session.set(key, position);
+        }
+        let request = session.request(18, &SETTINGS);
         let listed = request.topics.iter().flat_map(|it| &it.partitions);
         let forgotten = request.forgotten_topics_data.into_iter();
         (
@@ -281,6 +332,31 @@ mod tests {
         respond(&mut session, 9);
         let second = request(&mut session, &[(1, 5), (2, 6), (3, 0)]);
         assert_eq!(second, ((9, 1), vec![2, 3], vec![0, 4]));
+    }
+
+    #[test]
+    fn the_leader_has_a_removed_partition_until_a_request_forgets_it() {
+        let (mut session, key) = (FollowerSession::default(), |it| (TopicId(Uuid::ONE), it));
+        request(&mut session, &[(0, 5), (1, 5)]);
+        respond(&mut session, 9);
+        session.set(key(2), session.positions[&key(0)]);
+        session.remove(key(1));
+        assert_eq!(
+            [0, 1, 2].map(|it| session.leader_has(key(it))),
+            [true, true, false]
+        );
+        assert_eq!(request(&mut session, &[(0, 5)]), ((9, 1), vec![], vec![1]));
+        assert!(!session.leader_has(key(1)));
+    }
+
+    #[test]
+    fn sessionless_requests_never_create_a_session() {
+        let mut session = FollowerSession::sessionless();
+        for _ in 0..2 {
+            assert_eq!(request(&mut session, &[(0, 5)]), ((0, -1), vec![0], vec![]));
+            respond(&mut session, 0);
+            session.reset();
+        }
     }
 
     #[test]

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -45,6 +45,8 @@ pub(crate) struct BackgroundWork {
     pub(super) isr_proposals: ChangedPartitions,
     /// Signals that this node leads a partition with followers, whose lag has to be checked.
     pub(super) has_followers: Notify,
+    /// Counts the partitions that have gone offline, which fetchers must leave out.
+    pub(super) offline_count: AtomicU64,
     pub(super) dir_assignments: DirAssignments,
 }
 

@@ -38,6 +38,7 @@ const SHARES: &[(&str, Share)] = &[
     ("acknowledged_records_survive_kills", Share::None),
     ("recorded_requests_get_the_responses_of_kafka", Share::None),
     ("idle_broker_makes_no_system_calls", Share::None),
+    ("idle_partitions_are_not_read", Share::None),
     ("a_scrape_leaves_no_work_for_an_idle_node", Share::None),
     ("metrics_show_the_cluster", Share::None),
     ("large_groups_rebalance_evenly", Share::None),

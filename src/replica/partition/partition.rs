@@ -428,6 +428,7 @@ impl Partition {
     /// Marks the partition as offline and closes its files, so that a failed disk can be unmounted.
     pub(crate) fn mark_offline(&self) {
         self.is_offline.store(true, Ordering::Release);
+        self.background.offline_count.fetch_add(1, Ordering::AcqRel);
         self.wake_all();
         self.reader.close_files();
     }

@@ -1,32 +1,39 @@
 //! The task that copies partitions from one leader, with one request at a time
 //! (ReplicaFetcherThread).
 //!
-//! A leader holds a fetch until it has records. If a partition is added meanwhile, the fetcher
-//! abandons the request and its connection, because producers of that partition are waiting. The
-//! same happens if the throttle changes for which the request omits a partition. Only waits for the
-//! leader are cancelled, never an operation on a log.
+//! A request costs only the *unsettled* partitions: those that are new, have just had a result, have
+//! failed, or are catching up. All others stay in the fetch session as they are.
+//!
+//! A leader holds a fetch until it has records. If a partition is added meanwhile, the fetcher does not
+//! wait for that, because producers of that partition are waiting. It sets the request aside (see
+//! `leader_link`), or abandons it with its connection and session. It also abandons a request if the
+//! throttle changes for which the request omits a partition. Only waits for the leader are cancelled,
+//! never an operation on a log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use kafka_protocol::protocol::Request;
+use kafka_protocol::messages::{FetchResponse, ListOffsetsRequest, ListOffsetsResponse};
 use tokio::sync::watch;
 use tracing::{debug, warn};
 
+use super::assignment::{AssignedPartition, Difference, FetcherAssignment};
 use super::config::FetcherConfig;
 use super::fetch_state::{BACKOFF, FetchState, Truncation, has_become_lasting};
 use super::follower_append::run_blocking;
 use super::follower_throttle::{self, Admission, FollowerThrottle, Place};
-use crate::base::{Backoff, LeaderEpoch, NodeId};
-use crate::client::{Connection, NodeConnector};
+use super::leader_link::{Exchange, FetcherId, LeaderLink, Outcome};
+use crate::base::{Backoff, NodeId};
+use crate::client::NodeConnector;
 use crate::metadata::version::MetadataVersion;
 use crate::os::clock;
 use crate::os::node_denial::NodeDenialLog;
-use crate::protocol::follower_fetch::{self, Fetched, FollowerPosition, FollowerSession};
+use crate::protocol::follower_fetch::{self, Fetched, FollowerPosition};
 use crate::replica::changed_partitions::PartitionKey;
 use crate::replica::fault::FollowerFault;
 use crate::replica::manager::ReplicaManager;
@@ -45,36 +52,21 @@ const RECONNECT_AFTER_REFUSALS: Duration = Duration::from_secs(1);
 /// syncs its leader epochs.
 const CONCURRENT_WRITES_MAX: usize = 16;
 
-/// The process of a leader, and the number of a fetcher among those for it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct FetcherId {
-    pub(super) leader: NodeId,
-    pub(super) broker_epoch: i64,
-    pub(super) host: String,
-    pub(super) port: u16,
-    pub(super) index: u32,
-}
-
-/// Partitions, each with the leader epoch in which it is followed.
-pub(super) type AssignedPartitions = BTreeMap<PartitionKey, (Arc<Partition>, LeaderEpoch)>;
-
-/// The work of a fetcher, which ends when the sender of its assignments is dropped.
-pub(super) struct FetcherAssignment {
-    pub(super) partitions: AssignedPartitions,
-    pub(super) metadata_version: MetadataVersion,
-}
+type Results = BTreeMap<PartitionKey, Fetched>;
 
 /// Copies partitions from one leader.
 pub(super) struct Fetcher {
     id: FetcherId,
     manager: Arc<ReplicaManager>,
     config: FetcherConfig,
-    connector: NodeConnector,
     assignment: watch::Receiver<FetcherAssignment>,
     metadata_version: MetadataVersion,
     partitions: BTreeMap<PartitionKey, Followed>,
-    connection: Option<Connection>,
-    session: FollowerSession,
+    /// The partitions whose place in the next request has to be decided.
+    unsettled: BTreeSet<PartitionKey>,
+    /// The number of offline partitions of this node when the fetcher last looked for them.
+    offline_count: u64,
+    link: LeaderLink,
     /// The delays after requests that failed as a whole.
     backoff: Backoff,
     /// Since when the connection has served no partition.
@@ -95,8 +87,11 @@ struct Followed {
 }
 
 impl Followed {
-    fn is(&self, (partition, epoch): &(Arc<Partition>, LeaderEpoch)) -> bool {
-        Arc::ptr_eq(&self.partition, partition) && self.position.leader_epoch == *epoch
+    /// Whether the partition belongs in every request until its next result, whatever happens to
+    /// throttles and to the ISR.
+    fn is_settled(&self) -> bool {
+        matches!(self.state, FetchState::Fetching)
+            && self.throttle.keeps_pace(self.position.log_end_offset)
     }
 
     /// Whether the partition is throttled and out of sync.
@@ -105,6 +100,13 @@ impl Followed {
             && !self.throttle.keeps_pace(self.position.log_end_offset)
             && !self.partition.leadership().state().isr.contains(&node)
     }
+}
+
+/// Why a fetcher no longer waits for a response.
+enum Interruption {
+    /// A few partitions were added, and the request is still good for the others.
+    NewPartitions,
+    Obsolete,
 }
 
 impl Fetcher {
@@ -117,15 +119,15 @@ impl Fetcher {
     ) -> Self {
         assignment.mark_changed();
         Self {
+            link: LeaderLink::new(id.clone(), config, connector),
             id,
             manager,
             config,
-            connector,
             assignment,
             metadata_version: MetadataVersion::OLDEST,
             partitions: BTreeMap::new(),
-            connection: None,
-            session: FollowerSession::default(),
+            unsettled: BTreeSet::new(),
+            offline_count: 0,
             backoff: BACKOFF,
             refused_since: None,
             denial: NodeDenialLog::default(),
@@ -139,10 +141,7 @@ impl Fetcher {
             if has_changed {
                 self.apply_assignment().await;
             }
-            let (positions, wait_max) = self.next_positions(clock::now());
-            if positions.is_empty() {
-                self.pause(wait_max).await;
-            } else if let Some(results) = self.fetch(positions, wait_max).await {
+            if let Some(results) = self.next_results().await {
                 let is_refusal = results.values().any(|it| matches!(it, Fetched::Refused(_)));
                 self.count_results(&results);
                 self.apply_results(results).await;
@@ -152,31 +151,67 @@ impl Fetcher {
         }
     }
 
-    /// The sorted partitions of the next request, and the time after which others must be added.
-    fn next_positions(
-        &mut self,
-        now: Instant,
-    ) -> (Vec<(PartitionKey, FollowerPosition)>, Duration) {
+    async fn next_results(&mut self) -> Option<Results> {
+        if let Some(outcome) = self.link.resume(&mut self.unsettled) {
+            return self.read_response(outcome).await;
+        }
+        self.find_offline_partitions();
+        let wait_max = self.update_session(clock::now());
+        if self.link.session.is_empty() {
+            self.pause(wait_max).await;
+            return None;
+        }
+        self.fetch(wait_max).await
+    }
+
+    /// The leader would take further fetches of an offline replica as proof that it is in sync.
+    fn find_offline_partitions(&mut self) {
+        let count = self
+            .manager
+            .background
+            .offline_count
+            .load(Ordering::Acquire);
+        if std::mem::replace(&mut self.offline_count, count) != count {
+            let offline = self
+                .partitions
+                .iter()
+                .filter(|it| it.1.partition.is_offline());
+            self.unsettled.extend(offline.map(|(key, _)| *key));
+        }
+    }
+
+    /// Decides which unsettled partitions are in the next request. Returns the time after which others
+    /// must be added.
+    fn update_session(&mut self, now: Instant) -> Duration {
         let (mut wait_max, mut waiting) = (Duration::MAX, Vec::new());
-        let mut positions = Vec::with_capacity(self.partitions.len());
-        for (key, it) in &mut self.partitions {
-            let is_online = !it.partition.is_offline();
-            if is_online && it.needs_grant(self.manager.node) && !it.state.is_delayed(now) {
+        self.unsettled.retain(|key| {
+            let found = self.partitions.get_mut(key);
+            let Some(it) = found.filter(|it| !it.partition.is_offline()) else {
+                self.link.remove(*key);
+                return false;
+            };
+            if self.link.is_set_aside(*key) {
+                return true;
+            }
+            if it.needs_grant(self.manager.node) && !it.state.is_delayed(now) {
                 waiting.push(it.throttle.withhold(*key, self.config.wait_max, now));
-                continue;
+                self.link.session.remove(*key);
+                return true;
             }
             it.throttle.admission = Admission::Free;
-            if is_online && it.state.join_request(&mut wait_max, now) {
-                positions.push((*key, it.position));
+            match it.state.join_request(&mut wait_max, now) {
+                true => self.link.session.set(*key, it.position),
+                false => self.link.session.remove(*key),
             }
-        }
+            !it.is_settled()
+        });
         if waiting.is_empty() {
-            return (positions, wait_max);
+            return wait_max;
         }
         self.applied_limit = self.manager.follower_quota.limit();
         let granted = match self.manager.follower_quota.grant(self.peer(), now) {
             Grant::Bytes(bytes) => bytes,
-            Grant::Wait(wait) => return (positions, wait_max.min(wait)),
+            Grant::Wait(wait) => return wait_max.min(wait),
         };
         follower_throttle::choose(&mut waiting, granted, &self.config.fetch);
         for Place { key, .. } in &waiting {
@@ -186,14 +221,13 @@ impl Fetcher {
                 bytes_max: it.throttle.grant(granted / waiting.len(), now),
                 ..it.position
             };
-            positions.push((*key, position));
+            self.link.session.set(*key, position);
         }
-        positions.sort_by_key(|(key, _)| *key);
-        (positions, wait_max)
+        wait_max
     }
 
     /// Counts the records of throttled partitions for the quota.
-    fn count_results(&mut self, results: &BTreeMap<PartitionKey, Fetched>) {
+    fn count_results(&mut self, results: &Results) {
         let (mut transfer, now) = (Transfer::default(), clock::now());
         for (key, fetched) in results {
             let (Fetched::Records(records), Some(it)) = (fetched, self.partitions.get_mut(key))
@@ -228,8 +262,8 @@ impl Fetcher {
         }
         let now = clock::now();
         if now - *self.refused_since.get_or_insert(now) >= RECONNECT_AFTER_REFUSALS {
-            (self.connection, self.refused_since) = (None, None);
-            self.session.reset();
+            self.refused_since = None;
+            self.link.disconnect();
         }
     }
 
@@ -237,16 +271,15 @@ impl Fetcher {
     /// Responses omit idle partitions, and a visit to all of them is too costly for every response.
     fn record_contact(&mut self) {
         let (now, interval) = (clock::now(), self.config.contact_interval);
-        if self
+        let is_recent = self
             .contact_recorded_at
-            .is_some_and(|at| now - at < interval)
-        {
+            .is_some_and(|at| now - at < interval);
+        if is_recent || self.link.has_set_aside() {
             return;
         }
         self.contact_recorded_at = Some(now);
-        for followed in self.partitions.values() {
-            let was_requested = followed.throttle.admission != Admission::Withheld;
-            if was_requested && matches!(followed.state, FetchState::Fetching) {
+        for (key, followed) in &self.partitions {
+            if matches!(followed.state, FetchState::Fetching) && self.link.session.contains(*key) {
                 let epoch = followed.position.leader_epoch;
                 followed
                     .partition
@@ -256,67 +289,95 @@ impl Fetcher {
     }
 
     async fn apply_assignment(&mut self) {
-        let assigned = {
+        let changes = {
             let assignment = self.assignment.borrow_and_update();
             self.metadata_version = assignment.metadata_version;
-            assignment.partitions.clone()
+            assignment.take_changes()
         };
-        self.partitions
-            .retain(|key, it| assigned.get(key).is_some_and(|assigned| it.is(assigned)));
-        for (key, (partition, epoch)) in assigned {
-            if self.partitions.contains_key(&key) {
-                continue;
-            }
-            // The session may count a high watermark as sent that was ignored for its old epoch.
-            self.session.reset();
-            self.backoff = BACKOFF;
-            let Some(position) = partition.follower_position(epoch) else {
-                continue;
-            };
-            let (committed, gap) = (
-                partition.high_watermark(),
-                partition.reader().unverified_gap(),
-            );
-            let truncation = Truncation::before_first_fetch(&position, committed, gap);
-            let followed = Followed {
-                partition,
-                position,
-                first_fetched_offset: position.log_end_offset,
-                state: FetchState::new(),
-                throttle: FollowerThrottle::default(),
-            };
-            self.partitions.insert(key, followed);
-            if truncation.is_some() {
-                self.truncate(key, truncation).await;
+        for (key, assigned) in changes {
+            self.remove_partition(key);
+            if let Some(assigned) = assigned {
+                self.add_partition(key, assigned).await;
             }
         }
     }
 
-    /// Waits for `duration` or a new assignment.
+    fn remove_partition(&mut self, key: PartitionKey) {
+        self.partitions.remove(&key);
+        self.unsettled.remove(&key);
+        self.link.remove(key);
+    }
+
+    async fn add_partition(&mut self, key: PartitionKey, (partition, epoch): AssignedPartition) {
+        // The session may count a high watermark as sent that was ignored for its old epoch.
+        self.link.refresh(key, &mut self.unsettled);
+        self.backoff = BACKOFF;
+        let Some(position) = partition.follower_position(epoch) else {
+            return;
+        };
+        let (committed, gap) = (
+            partition.high_watermark(),
+            partition.reader().unverified_gap(),
+        );
+        let truncation = Truncation::before_first_fetch(&position, committed, gap);
+        let followed = Followed {
+            partition,
+            position,
+            first_fetched_offset: position.log_end_offset,
+            state: FetchState::new(),
+            throttle: FollowerThrottle::default(),
+        };
+        self.partitions.insert(key, followed);
+        self.unsettled.insert(key);
+        if truncation.is_some() {
+            self.truncate(key, truncation).await;
+        }
+    }
+
+    /// Waits for `duration`, a new assignment, or the end of a request that was set aside.
     async fn pause(&mut self, duration: Duration) {
         tokio::select! {
             biased;
             _ = self.assignment.changed() => self.assignment.mark_changed(),
+            () = self.link.wait_for_set_aside() => {}
             () = clock::sleep(duration) => {}
         }
     }
 
-    async fn fetch(
-        &mut self,
-        positions: Vec<(PartitionKey, FollowerPosition)>,
-        wait_max: Duration,
-    ) -> Option<BTreeMap<PartitionKey, Fetched>> {
+    async fn fetch(&mut self, wait_max: Duration) -> Option<Results> {
         let version = self.metadata_version.fetch_version();
         let wait_ms = wait_max
             .min(self.config.wait_max)
             .as_micros()
             .div_ceil(1000);
-        let request = self.session.request(positions, version, &self.config.fetch);
+        let request = self.link.session.request(version, &self.config.fetch);
         let request = request.with_max_wait_ms(wait_ms.try_into().unwrap_or(i32::MAX));
-        let response = self.call(&request, version, wait_ms > 0).await?;
-        match self.session.read_response(response) {
+        let mut exchange = self.link.send(request, version);
+        match self.wait_for(&mut exchange, wait_ms > 0).await {
+            Ok(outcome) => return self.read_response(outcome).await,
+            Err(Interruption::NewPartitions) if self.may_set_aside() => {
+                self.link.set_aside(exchange)
+            }
+            Err(Interruption::NewPartitions | Interruption::Obsolete) => self.link.disconnect(),
+        }
+        None
+    }
+
+    /// The quota expects one request of a fetcher at a time.
+    fn may_set_aside(&self) -> bool {
+        let mut unsettled = self
+            .unsettled
+            .iter()
+            .filter_map(|key| self.partitions.get(key));
+        !self.link.has_set_aside() && unsettled.all(|it| it.throttle.admission == Admission::Free)
+    }
+
+    async fn read_response(&mut self, outcome: Outcome<FetchResponse>) -> Option<Results> {
+        let response = self.finish(outcome).await?;
+        match self.link.session.read_response(response) {
             Ok(results) => {
                 self.backoff = BACKOFF;
+                self.unsettled.extend(results.keys());
                 Some(results)
             }
             Err(code) => {
@@ -326,44 +387,48 @@ impl Fetcher {
         }
     }
 
-    /// Sends a request to the leader. Returns `None` if it has failed or was abandoned.
-    async fn call<R: Request>(
+    /// Returns `None` if the request has failed or was abandoned.
+    async fn list_offsets(&mut self, request: ListOffsetsRequest) -> Option<ListOffsetsResponse> {
+        let version = self.metadata_version.list_offsets_version();
+        let mut exchange = self.link.send(request, version);
+        let outcome = self.wait_for(&mut exchange, false).await;
+        let outcome = outcome.inspect_err(|_| self.link.disconnect()).ok()?;
+        self.finish(outcome).await
+    }
+
+    async fn wait_for<T>(
         &mut self,
-        request: &R,
-        version: i16,
+        exchange: &mut Exchange<T>,
         is_held: bool,
-    ) -> Option<R::Response> {
-        let (id, config, connector) = (&self.id, &self.config, &self.connector);
-        let connection = &mut self.connection;
-        let exchange = async {
-            let connection = match connection {
-                Some(connection) => connection,
-                None => {
-                    let client = format!("broker-{}-fetcher-{}", config.fetch.follower, id.index);
-                    let opened = connector.connect(&id.host, id.port, &client, config.timeout);
-                    connection.insert(opened.await?)
-                }
-            };
-            connection.call_up_to(request, version).await
-        };
+    ) -> Result<Outcome<T>, Interruption> {
         let (manager, applied_limit) = (&self.manager, self.applied_limit);
         let is_released = |it: &Followed| {
             it.throttle.admission == Admission::Withheld
                 && (!it.needs_grant(manager.node)
                     || manager.follower_quota.limit() != applied_limit)
         };
-        let assignment = self.assignment.clone();
-        let failure = tokio::select! {
-            biased;
-            response = exchange => match response {
-                Ok(response) => return Some(response),
-                Err(error) => Some(error),
-            },
-            () = until_abandoned(assignment, &self.partitions, is_held, is_released) => None,
+        let (partitions, unsettled) = (&self.partitions, &self.unsettled);
+        let has_released = || {
+            unsettled
+                .iter()
+                .filter_map(|key| partitions.get(key))
+                .any(is_released)
         };
-        self.connection = None;
-        self.session.reset();
-        self.pause_after_failure(failure?).await;
+        let assignment = self.assignment.clone();
+        tokio::select! {
+            biased;
+            outcome = exchange => Ok(outcome),
+            () = self.link.wait_for_set_aside() => Err(Interruption::Obsolete),
+            interruption = until_interrupted(assignment, is_held, has_released) => Err(interruption),
+        }
+    }
+
+    async fn finish<T>(&mut self, outcome: Outcome<T>) -> Option<T> {
+        let failure = match self.link.finish(outcome) {
+            Ok(response) => return Some(response),
+            Err(failure) => failure,
+        };
+        self.pause_after_failure(failure).await;
         None
     }
 
@@ -379,7 +444,7 @@ impl Fetcher {
         self.pause(delay).await;
     }
 
-    async fn apply_results(&mut self, results: BTreeMap<PartitionKey, Fetched>) {
+    async fn apply_results(&mut self, results: Results) {
         let mut writes = FuturesUnordered::new();
         let mut out_of_range = Vec::new();
         for (key, fetched) in results {
@@ -426,8 +491,10 @@ impl Fetcher {
                 return;
             }
         }
-        for followed in self.partitions.values_mut() {
-            if followed.throttle.admission != Admission::Withheld {
+        for key in &self.unsettled {
+            if self.link.session.contains(*key)
+                && let Some(followed) = self.partitions.get_mut(key)
+            {
                 followed.state.finish_request();
             }
         }
@@ -439,10 +506,9 @@ impl Fetcher {
         let (name, position) = (&followed.partition.name, followed.position);
         let [start, end] =
             follower_fetch::log_range_requests(self.manager.node, name, position.leader_epoch);
-        let version = self.metadata_version.list_offsets_version();
         let responses = [
-            self.call(&start, version, false).await?,
-            self.call(&end, version, false).await?,
+            self.list_offsets(start).await?,
+            self.list_offsets(end).await?,
         ];
         let range = follower_fetch::log_range(&responses);
         let truncation = range.and_then(|range| Truncation::into_range(&position, range));
@@ -459,7 +525,7 @@ impl Fetcher {
         let truncated = run_blocking(move || manager.truncate(&partition, &position, truncation));
         let truncated = truncated.await;
         // The session counts the high watermark of a diverging response as sent.
-        self.session.reset();
+        self.link.refresh(key, &mut self.unsettled);
         self.record_result(key, truncated);
     }
 
@@ -478,8 +544,7 @@ impl Fetcher {
             return;
         };
         let Some(position) = it.partition.follower_position(it.position.leader_epoch) else {
-            self.partitions.remove(&key);
-            return;
+            return self.remove_partition(key);
         };
         it.position = position;
         it.first_fetched_offset = it.first_fetched_offset.min(position.log_end_offset);
@@ -496,20 +561,21 @@ impl Fetcher {
 
 /// Waits until no partition needs the current request, or a partition that is new or released from
 /// its throttle would have to wait while the leader holds it.
-async fn until_abandoned(
+async fn until_interrupted(
     mut assignment: watch::Receiver<FetcherAssignment>,
-    current: &BTreeMap<PartitionKey, Followed>,
     is_held: bool,
-    is_released: impl Fn(&Followed) -> bool,
-) {
+    has_released: impl Fn() -> bool,
+) -> Interruption {
     while assignment.changed().await.is_ok() {
-        let (kept, all) = {
-            let assigned = &assignment.borrow().partitions;
-            let is_kept = |&(key, new): &(_, _)| current.get(key).is_some_and(|it| it.is(new));
-            (assigned.iter().filter(is_kept).count(), assigned.len())
-        };
-        if kept == 0 || (is_held && (kept < all || current.values().any(&is_released))) {
-            return clock::sleep(ABANDON_DELAY).await;
+        let Difference { kept, added } = assignment.borrow().difference();
+        if kept == 0 || (is_held && (added > 0 || has_released())) {
+            clock::sleep(ABANDON_DELAY).await;
+            // For many new partitions, a new session is cheaper than requests without one.
+            return match (1..=kept).contains(&added) {
+                true => Interruption::NewPartitions,
+                false => Interruption::Obsolete,
+            };
         }
     }
+    Interruption::Obsolete
 }

@@ -2,7 +2,9 @@
 //!
 //! - `tasks`: starts the tasks of replication, and assigns partitions to fetchers.
 //! - `config`: the options of the fetchers.
+//! - `assignment`: the partitions of a fetcher, and their changes.
 //! - `fetcher`: fetches from one leader.
+//! - `leader_link`: the connections and sessions of a fetcher.
 //! - `fetch_state`: decides when to fetch and where to truncate.
 //! - `follower_throttle`: decides which throttled partitions a request has.
 //! - `follower_append`: stores what a follower has fetched.
@@ -12,11 +14,13 @@
 //! - `stats`: the values of metrics.
 
 mod alter_isr;
+mod assignment;
 mod config;
 mod fetch_state;
 mod fetcher;
 mod follower_append;
 mod follower_throttle;
+mod leader_link;
 mod missed_markers;
 pub(crate) mod stats;
 mod tasks;

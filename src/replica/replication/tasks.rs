@@ -7,8 +7,10 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tracing::error;
 
+use super::assignment::{AssignedPartitions, FetcherAssignment};
 use super::config::FetcherConfig;
-use super::fetcher::{AssignedPartitions, Fetcher, FetcherAssignment, FetcherId};
+use super::fetcher::Fetcher;
+use super::leader_link::FetcherId;
 use crate::base::NodeId;
 use crate::client::{ControllerChannel, NodeConnector};
 use crate::metadata::image::MetadataImage;
@@ -67,10 +69,6 @@ impl Fetchers {
 
     fn assign_partitions(&mut self, image: &MetadataImage) {
         let metadata_version = image.features.metadata_version();
-        let assignment = |partitions| FetcherAssignment {
-            partitions,
-            metadata_version,
-        };
         let listener = self.connector.listener_name();
         let mut followed = self.followed_partitions(image);
         // A fetcher without partitions stays, so that it replaces its fetch session later instead
@@ -79,7 +77,10 @@ impl Fetchers {
             let key = (id.leader, id.index);
             let is_current = fetcher_id(key, listener, image).as_ref() == Some(id);
             if is_current {
-                fetcher.send_replace(assignment(followed.remove(&key).unwrap_or_default()));
+                fetcher.send_modify(|it| {
+                    it.metadata_version = metadata_version;
+                    it.replace_all(followed.remove(&key).unwrap_or_default());
+                });
             }
             is_current
         });
@@ -91,7 +92,8 @@ impl Fetchers {
                 );
                 continue;
             };
-            let (sender, receiver) = watch::channel(assignment(partitions));
+            let (sender, receiver) =
+                watch::channel(FetcherAssignment::new(partitions, metadata_version));
             self.running.insert(id.clone(), sender);
             let (connector, manager) = (self.connector.clone(), self.manager.clone());
             let fetcher = Fetcher::new(id, receiver, self.config, connector, manager);

@@ -4,6 +4,7 @@ mod fetched_records_are_sent_with_sendfile;
 mod first_record_is_served_within_60_ms;
 mod idle_broker_makes_no_system_calls;
 mod idle_connections_are_cheap;
+mod idle_partitions_are_not_read;
 mod many_acls_are_cheap;
 mod metrics_are_cheap;
 mod requests_stay_within_their_cost_limits;
