@@ -14,8 +14,8 @@ pub(super) struct FetcherConfig {
     pub(super) wait_max: Duration,
     pub(super) backoff_max: Duration,
     pub(super) timeout: Duration,
-    /// How often the partitions store that their leader responds.
-    pub(super) contact_interval: Duration,
+    /// `replica.lag.time.max.ms`.
+    pub(super) lag_max: Duration,
 }
 
 impl FetcherConfig {
@@ -31,7 +31,7 @@ impl FetcherConfig {
             wait_max: duration_from_ms(config.replica_fetch_wait_max_ms.into()),
             backoff_max: duration_from_ms(config.replica_fetch_backoff_ms.max(1).into()),
             timeout: duration_from_ms(config.replica_socket_timeout_ms.into()),
-            contact_interval: duration_from_ms(config.replica_lag_time_max_ms) / 4,
+            lag_max: duration_from_ms(config.replica_lag_time_max_ms),
         }
     }
 }

@@ -234,7 +234,8 @@ impl Fetcher {
             else {
                 continue;
             };
-            it.throttle.record_response(records, now);
+            it.throttle
+                .record_response(records, self.config.lag_max, now);
             if it.throttle.admission == Admission::Granted {
                 transfer.granted += records.batches.len();
             } else if it.partition.is_throttled(Side::Follower) {
@@ -270,7 +271,7 @@ impl Fetcher {
     /// Stores in the partitions that their leader serves them, which decides about reads of consumers.
     /// Responses omit idle partitions, and a visit to all of them is too costly for every response.
     fn record_contact(&mut self) {
-        let (now, interval) = (clock::now(), self.config.contact_interval);
+        let (now, interval) = (clock::now(), self.config.lag_max / 4);
         let is_recent = self
             .contact_recorded_at
             .is_some_and(|at| now - at < interval);

@@ -36,8 +36,8 @@ pub(super) struct Place {
 #[derive(Debug, Default)]
 pub(super) struct FollowerThrottle {
     pub(super) admission: Admission,
-    /// The leader's high watermark in the response before the last one, and in the last one.
-    committed: Option<(i64, i64)>,
+    /// The leader's high watermark in an earlier response, and in the last one, with their times.
+    committed: Option<[(i64, Instant); 2]>,
     /// The mean size of the batches in the last granted response; 0 before it.
     batch_bytes: usize,
     /// Since when all requests have had the partition without getting its records.
@@ -50,10 +50,12 @@ pub(super) struct FollowerThrottle {
 impl FollowerThrottle {
     /// Whether the leader may count this follower for the high watermark, before the metadata has
     /// it in the ISR. The leader does so once a fetch reaches its log end as of the previous fetch,
-    /// which is not below the high watermark of the response before that.
+    /// which is not below the high watermark of the response before that. From then on the high
+    /// watermark waits for the follower, for up to `replica.lag.time.max.ms`. The earlier response
+    /// therefore still decides during that time, unless the high watermark rises.
     pub(super) fn keeps_pace(&self, log_end_offset: i64) -> bool {
         self.committed
-            .is_some_and(|(before, _)| log_end_offset >= before)
+            .is_some_and(|[(before, _), _]| log_end_offset >= before)
     }
 
     /// Keeps the partition out of the next request until it gets a grant. A turn without records
@@ -92,9 +94,16 @@ impl FollowerThrottle {
         bytes.try_into().unwrap_or(i32::MAX)
     }
 
-    pub(super) fn record_response(&mut self, records: &FetchedRecords, now: Instant) {
-        let last = records.high_watermark;
-        self.committed = Some((self.committed.map_or(last, |(_, before)| before), last));
+    pub(super) fn record_response(
+        &mut self,
+        records: &FetchedRecords,
+        lag_max: Duration,
+        now: Instant,
+    ) {
+        let this = (records.high_watermark, now);
+        let [before, last] = self.committed.unwrap_or([this; 2]);
+        let may_be_awaited = this.0 == last.0 && now - before.1 <= lag_max;
+        self.committed = Some([if may_be_awaited { before } else { last }, this]);
         if self.admission != Admission::Granted {
             return;
         }
@@ -139,6 +148,7 @@ mod tests {
     use crate::os::clock;
 
     const TURN: Duration = Duration::from_millis(500);
+    const LAG_MAX: Duration = Duration::from_secs(30);
 
     const SETTINGS: FetchSettings = FetchSettings {
         follower: NodeId(2),
@@ -178,7 +188,7 @@ mod tests {
         let requests = turns.map(|(granted, served)| {
             let chosen = request(&mut partitions, granted, now);
             now += TURN / 10;
-            partitions[served].record_response(&response(99, &batch(3, 7)), now);
+            partitions[served].record_response(&response(99, &batch(3, 7)), LAG_MAX, now);
             chosen
         });
         assert_eq!(requests, [&[0][..], &[1], &[0, 2], &[2], &[0, 1, 2]]);
@@ -190,7 +200,7 @@ mod tests {
         for (granted, next) in [(1, 0), (1, 1), (9999, 0), (9999, 1)] {
             assert_eq!(request(&mut partitions, granted, now), [next]);
             now += TURN / 10;
-            partitions[next].record_response(&response(99, &batch(1, 1500)), now);
+            partitions[next].record_response(&response(99, &batch(1, 1500)), LAG_MAX, now);
         }
     }
 
@@ -206,9 +216,20 @@ mod tests {
         let mut throttle = FollowerThrottle::default();
         assert!(!throttle.keeps_pace(0));
         for (committed, required) in [(10, 10), (20, 10), (30, 20)] {
-            throttle.record_response(&response(committed, &[]), clock::now());
+            throttle.record_response(&response(committed, &[]), LAG_MAX, clock::now());
             assert!(throttle.keeps_pace(required) && !throttle.keeps_pace(required - 1));
         }
+    }
+
+    #[test]
+    fn a_follower_keeps_pace_for_as_long_as_the_high_watermark_may_wait_for_it() {
+        let (mut throttle, start) = (FollowerThrottle::default(), clock::now());
+        let paces = [(10, 0), (20, 1), (20, 2), (20, 30), (20, 31)].map(|(committed, second)| {
+            let now = start + Duration::from_secs(second);
+            throttle.record_response(&response(committed, &[]), LAG_MAX, now);
+            throttle.keeps_pace(15)
+        });
+        assert_eq!(paces, [true, true, true, true, false]);
     }
 
     #[test]
@@ -216,7 +237,7 @@ mod tests {
         let (mut throttle, one, now) = (FollowerThrottle::default(), batch(3, 7), clock::now());
         assert_eq!(throttle.grant(10, now), 10);
         let cut = &one.repeat(3)[..3 * one.len() - 1];
-        throttle.record_response(&response(99, cut), now);
+        throttle.record_response(&response(99, cut), LAG_MAX, now);
         let mut limit = |granted| usize::try_from(throttle.grant(granted, now)).unwrap();
         assert_eq!(limit(10), 4 * one.len());
         assert_eq!(limit(6 * one.len() + 1), 7 * one.len());
