@@ -43,8 +43,8 @@ pub(crate) struct BackgroundWork {
     pub(super) open_transactions: ChangedPartitions,
     /// Partitions with a proposal for their ISR that is not on its way to the controller.
     pub(super) isr_proposals: ChangedPartitions,
-    /// Signals that this node leads a partition with followers, whose lag has to be checked.
-    pub(super) has_followers: Notify,
+    /// Led partitions with a follower that may lag.
+    pub(super) lag_checks: ChangedPartitions,
     /// Counts the partitions that have gone offline, which fetchers must leave out.
     pub(super) offline_count: AtomicU64,
     pub(super) dir_assignments: DirAssignments,

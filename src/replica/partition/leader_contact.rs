@@ -10,7 +10,10 @@
 //! A follower of Apache Kafka serves in all cases, so that its consumers get empty responses for
 //! minutes while the leader has records for them.
 
+use std::sync::Arc;
 use std::time::Instant;
+
+use parking_lot::Mutex;
 
 use super::isr::LeaderAndIsr;
 use crate::base::NodeId;
@@ -21,8 +24,20 @@ pub(super) struct LeaderContact {
     /// Whether the leader has accepted the end of the log since the last truncation. Until then the
     /// log may have a gap from a power loss, or records that an unclean election has discarded.
     pub(super) is_log_verified: bool,
-    /// The time of a recent successful fetch, or the start of the epoch.
-    pub(super) fetched_at: Instant,
+    /// The start of the epoch, or the last response before `responses` changed.
+    fetched_at: Instant,
+    /// The responses of the fetcher, while its requests include the partition.
+    responses: Option<Arc<ResponseTime>>,
+}
+
+/// The time of the last response to a fetcher. Responses omit idle partitions, and count for them too.
+#[derive(Debug, Default)]
+pub(in crate::replica) struct ResponseTime(Mutex<Option<Instant>>);
+
+impl ResponseTime {
+    pub(in crate::replica) fn set(&self, now: Instant) {
+        *self.0.lock() = Some(now);
+    }
 }
 
 /// A follower's refusal to serve a consumer.
@@ -39,7 +54,17 @@ impl LeaderContact {
         Self {
             is_log_verified: false,
             fetched_at: now,
+            responses: None,
         }
+    }
+
+    pub(super) fn share(&mut self, responses: Option<Arc<ResponseTime>>) {
+        (self.fetched_at, self.responses) = (self.last_response(), responses);
+    }
+
+    fn last_response(&self) -> Instant {
+        let shared = self.responses.as_ref().and_then(|it| *it.0.lock());
+        shared.map_or(self.fetched_at, |at| at.max(self.fetched_at))
     }
 
     /// Returns `None` if the follower serves the consumer.
@@ -52,7 +77,7 @@ impl LeaderContact {
     ) -> Option<Referral> {
         let is_in_sync = state.isr.contains(&follower);
         // A follower that is also cut off from the controllers never learns that it has left the ISR.
-        let is_cut_off = now.saturating_duration_since(self.fetched_at) > state.limits.lag_max;
+        let is_cut_off = now.saturating_duration_since(self.last_response()) > state.limits.lag_max;
         let serves = self.is_log_verified && (has_records || (is_in_sync && !is_cut_off));
         (!serves).then_some(Referral {
             leader: Some(state.leader),

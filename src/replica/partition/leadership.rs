@@ -16,7 +16,7 @@ use std::time::Instant;
 
 use super::follower_progress::{FollowerFetch, FollowerProgress};
 use super::isr::{IsrLimits, LeaderAndIsr};
-use super::leader_contact::{LeaderContact, Referral};
+use super::leader_contact::{LeaderContact, Referral, ResponseTime};
 use super::parked_fetch::Parking;
 use super::selector;
 use crate::base::{LeaderEpoch, NodeId};
@@ -55,6 +55,8 @@ struct Leading {
     epoch_start_offset: i64,
     followers: Vec<FollowerProgress>,
     proposal: Option<IsrProposal>,
+    /// Whether the partition is queued for the next check of lag.
+    is_lag_watched: bool,
 }
 
 /// The end of the local log at the time of an event.
@@ -110,14 +112,6 @@ impl Leadership {
 
     pub(in crate::replica) fn has_followers(&self) -> bool {
         self.leading().is_some_and(|it| !it.followers.is_empty())
-    }
-
-    /// Whether [`Self::check_lag`] has work: a follower at the log end is in sync, even if it is silent.
-    pub(in crate::replica) fn may_have_laggard(&self, log_end_offset: i64) -> bool {
-        let may_lag =
-            |it: &FollowerProgress| it.log_end_offset != log_end_offset || it.is_lagging();
-        self.leading()
-            .is_some_and(|it| it.followers.iter().any(may_lag))
     }
 
     /// The change of the ISR that waits for the controller.
@@ -232,6 +226,7 @@ impl Leadership {
                 epoch_start_offset: end.offset,
                 followers: Vec::new(),
                 proposal: None,
+                is_lag_watched: false,
             });
         }
         if let Role::Leading(leading) = &mut self.role {
@@ -301,11 +296,27 @@ impl Leadership {
         follower.is_some_and(|it| it.park(fetch, parking))
     }
 
+    /// Whether the partition has to be queued for [`Self::check_lag`]; true once for each check. A
+    /// follower at the log end is in sync even if it is silent, so an idle partition needs none.
+    pub(super) fn begin_lag_watch(&mut self, log_end_offset: i64) -> bool {
+        let Role::Leading(leading) = &mut self.role else {
+            return false;
+        };
+        let may_leave = |it: &FollowerProgress| match it.is_lagging() {
+            true => self.state.isr.contains(&it.id),
+            false => it.log_end_offset != log_end_offset,
+        };
+        let begins = !leading.is_lag_watched && leading.followers.iter().any(may_leave);
+        leading.is_lag_watched |= begins;
+        begins
+    }
+
     /// Proposes an ISR without the followers that lag.
     pub(in crate::replica) fn check_lag(&mut self, end: LogEnd, now: Instant) -> Effects {
         let Role::Leading(leading) = &mut self.role else {
             return Effects::default();
         };
+        leading.is_lag_watched = false;
         let state = &self.state;
         for follower in &mut leading.followers {
             follower.check_lag(end.offset, state.limits.lag_max, now);
@@ -374,14 +385,14 @@ impl Leadership {
         }
     }
 
-    /// Handles a successful fetch from the leader in `epoch`, with or without records.
-    pub(in crate::replica) fn leader_responded(
+    /// Lets the responses of a fetcher count as contact with the leader in `epoch`; `None` ends that.
+    pub(in crate::replica) fn share_responses(
         &mut self,
         epoch: LeaderEpoch,
-        now: Instant,
+        responses: Option<Arc<ResponseTime>>,
     ) -> Effects {
         if let Some(contact) = self.contact_in(epoch) {
-            contact.fetched_at = now;
+            contact.share(responses);
         }
         Effects::default()
     }

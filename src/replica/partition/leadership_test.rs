@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::follower_progress::FollowerFetch;
 use super::isr::{IsrLimits, LeaderAndIsr};
+use super::leader_contact::ResponseTime;
 use super::leadership::{Leadership, LogEnd};
 use super::parked_fetch::{Parking, SessionActivity};
 use super::wait_list::WaitList;
@@ -448,8 +449,17 @@ fn a_follower_that_is_cut_off_or_out_of_sync_serves_only_the_records_that_it_has
     assert_eq!(story.referrals(), [None; 2]);
     story.sleeps(1);
     assert_eq!(story.referrals(), [None, Some(false)]);
-    let _ = story.leadership.leader_responded(LeaderEpoch(1), story.now);
+    let responses = Arc::<ResponseTime>::default();
+    let _ = story
+        .leadership
+        .share_responses(LeaderEpoch(1), Some(responses.clone()));
+    responses.set(story.now);
     assert_eq!(story.referrals(), [None; 2]);
+    let _ = story.leadership.share_responses(LeaderEpoch(1), None);
+    assert_eq!(story.referrals(), [None; 2]);
+    story.sleeps(31);
+    responses.set(story.now);
+    assert_eq!(story.referrals(), [None, Some(false)]);
     story.applies(story.next_state(&[2, 3]));
     assert_eq!(story.referrals(), [None, Some(true)]);
 }
@@ -539,7 +549,14 @@ fn a_session_reads_a_parked_partition_again_if_the_leader_discards_its_position(
 fn only_a_partition_with_a_follower_behind_its_log_end_needs_a_check_of_lag() {
     let mut it = story(&[1, 2, 3]);
     it.fetches(2, 0);
-    assert!(it.leadership.may_have_laggard(0));
+    assert!(it.leadership.begin_lag_watch(0) && !it.leadership.begin_lag_watch(0));
     it.fetches(3, 0);
-    assert!(!it.leadership.may_have_laggard(0) && it.leadership.may_have_laggard(1));
+    it.sleeps(15);
+    assert!(!it.leadership.begin_lag_watch(0));
+    it.appends(1);
+    it.fetches(2, 1);
+    assert!(it.leadership.begin_lag_watch(1));
+    it.sleeps(16);
+    it.controller_accepts();
+    assert!(!it.leadership.begin_lag_watch(1));
 }

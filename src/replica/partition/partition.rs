@@ -355,13 +355,17 @@ impl Partition {
         }
     }
 
-    fn carry_out(&self, effects: Effects, leadership: MutexGuard<'_, Leadership>) {
+    fn carry_out(&self, effects: Effects, mut leadership: MutexGuard<'_, Leadership>) {
         let high_watermark = leadership.high_watermark();
         let has_first_commit = effects.high_watermark_moved
             && self.high_watermark() == 0
             && leadership.state().replicas.len() > 1;
         self.high_watermark.store(high_watermark, Ordering::Release);
+        let needs_lag_check = leadership.begin_lag_watch(self.reader.log_end_offset());
         drop(leadership);
+        if needs_lag_check {
+            self.background.lag_checks.insert(self.key());
+        }
         if has_first_commit {
             // Only the checkpoint distinguishes a removed log from one that never had records.
             self.background.request_high_watermark_checkpoint();
@@ -401,9 +405,6 @@ impl Partition {
         };
         self.handle_event(|it, end| it.apply_metadata(new, brokers, end, clock::now()));
         drop(log);
-        if self.leadership().has_followers() {
-            self.background.has_followers.notify_one();
-        }
         if self.visible_end_offset() < self.reader.log_end_offset() {
             // Records that were recovered after a crash are flushed now, because no produce request
             // will.

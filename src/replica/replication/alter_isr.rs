@@ -23,27 +23,21 @@ const RETRY_DELAY_MAX: Duration = Duration::from_millis(500);
 const PROPOSALS_MAX: usize = 5000;
 
 impl ReplicaManager {
-    /// Checks all followers twice in `replica.lag.time.max.ms`, while there are any.
+    /// Checks the followers that may lag twice in `replica.lag.time.max.ms`, while there are any.
     pub(super) async fn check_lag_periodically(&self) {
         let lag_max_ms = self.options.startup_config().replica_lag_time_max_ms;
         let interval = duration_from_ms((lag_max_ms / 2).max(1));
         loop {
-            self.background.has_followers.notified().await;
+            self.background.lag_checks.wait_until_not_empty().await;
             clock::sleep(interval).await;
-            let mut led = self.partitions();
-            led.retain(|it| !it.is_offline() && it.leadership().has_followers());
-            let has_followers = !led.is_empty();
-            led.retain(|it| {
-                it.leadership()
-                    .may_have_laggard(it.reader().log_end_offset())
-            });
-            led.sort_unstable_by_key(|it| it.key());
+            let mut keys = Vec::from_iter(self.background.lag_checks.take_all());
+            keys.sort_unstable();
             let now = clock::now();
-            for partition in &led {
+            let partitions = keys
+                .into_iter()
+                .filter_map(|key| self.partition(key.0, key.1));
+            for partition in partitions.filter(|it| !it.is_offline()) {
                 partition.handle_event(|it, end| it.check_lag(end, now));
-            }
-            if has_followers {
-                self.background.has_followers.notify_one();
             }
         }
     }

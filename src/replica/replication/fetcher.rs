@@ -38,6 +38,7 @@ use crate::replica::changed_partitions::PartitionKey;
 use crate::replica::fault::FollowerFault;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
+use crate::replica::partition::leader_contact::ResponseTime;
 use crate::replica::quota::{Grant, Peer, Side, Transfer};
 
 /// How long a new partition waits for the current response. A busy leader responds in this time,
@@ -72,7 +73,7 @@ pub(super) struct Fetcher {
     /// Since when the connection has served no partition.
     refused_since: Option<Instant>,
     denial: NodeDenialLog,
-    contact_recorded_at: Option<Instant>,
+    responses: Arc<ResponseTime>,
     /// The limit of the quota when it was last asked for a grant.
     applied_limit: i64,
 }
@@ -84,6 +85,8 @@ struct Followed {
     first_fetched_offset: i64,
     state: FetchState,
     throttle: FollowerThrottle,
+    /// Whether the responses of the fetcher count as contact with the leader for this partition.
+    shares_responses: bool,
 }
 
 impl Followed {
@@ -94,11 +97,27 @@ impl Followed {
             && self.throttle.keeps_pace(self.position.log_end_offset)
     }
 
+    /// Stores in the partition whether its leader serves it, which decides about reads of consumers.
+    fn share_responses(&mut self, responses: Option<&Arc<ResponseTime>>) {
+        if std::mem::replace(&mut self.shares_responses, responses.is_some()) != responses.is_some()
+        {
+            let epoch = self.position.leader_epoch;
+            self.partition
+                .handle_event(|it, _| it.share_responses(epoch, responses.cloned()));
+        }
+    }
+
     /// Whether the partition is throttled and out of sync.
     fn needs_grant(&self, node: NodeId) -> bool {
         self.partition.is_throttled(Side::Follower)
             && !self.throttle.keeps_pace(self.position.log_end_offset)
             && !self.partition.leadership().state().isr.contains(&node)
+    }
+}
+
+impl Drop for Followed {
+    fn drop(&mut self) {
+        self.share_responses(None);
     }
 }
 
@@ -131,7 +150,7 @@ impl Fetcher {
             backoff: BACKOFF,
             refused_since: None,
             denial: NodeDenialLog::default(),
-            contact_recorded_at: None,
+            responses: Arc::default(),
             applied_limit: i64::MAX,
         }
     }
@@ -146,7 +165,6 @@ impl Fetcher {
                 self.count_results(&results);
                 self.apply_results(results).await;
                 self.reconnect_if_refused(is_refusal);
-                self.record_contact();
             }
         }
     }
@@ -196,6 +214,7 @@ impl Fetcher {
             if it.needs_grant(self.manager.node) && !it.state.is_delayed(now) {
                 waiting.push(it.throttle.withhold(*key, self.config.wait_max, now));
                 self.link.session.remove(*key);
+                it.share_responses(None);
                 return true;
             }
             it.throttle.admission = Admission::Free;
@@ -203,6 +222,8 @@ impl Fetcher {
                 true => self.link.session.set(*key, it.position),
                 false => self.link.session.remove(*key),
             }
+            let is_served = matches!(it.state, FetchState::Fetching);
+            it.share_responses(is_served.then_some(&self.responses));
             !it.is_settled()
         });
         if waiting.is_empty() {
@@ -268,27 +289,6 @@ impl Fetcher {
         }
     }
 
-    /// Stores in the partitions that their leader serves them, which decides about reads of consumers.
-    /// Responses omit idle partitions, and a visit to all of them is too costly for every response.
-    fn record_contact(&mut self) {
-        let (now, interval) = (clock::now(), self.config.lag_max / 4);
-        let is_recent = self
-            .contact_recorded_at
-            .is_some_and(|at| now - at < interval);
-        if is_recent || self.link.has_set_aside() {
-            return;
-        }
-        self.contact_recorded_at = Some(now);
-        for (key, followed) in &self.partitions {
-            if matches!(followed.state, FetchState::Fetching) && self.link.session.contains(*key) {
-                let epoch = followed.position.leader_epoch;
-                followed
-                    .partition
-                    .handle_event(|it, _| it.leader_responded(epoch, now));
-            }
-        }
-    }
-
     async fn apply_assignment(&mut self) {
         let changes = {
             let assignment = self.assignment.borrow_and_update();
@@ -327,6 +327,7 @@ impl Fetcher {
             first_fetched_offset: position.log_end_offset,
             state: FetchState::new(),
             throttle: FollowerThrottle::default(),
+            shares_responses: false,
         };
         self.partitions.insert(key, followed);
         self.unsettled.insert(key);
@@ -378,6 +379,9 @@ impl Fetcher {
         match self.link.session.read_response(response) {
             Ok(results) => {
                 self.backoff = BACKOFF;
+                if !self.link.has_set_aside() {
+                    self.responses.set(clock::now());
+                }
                 self.unsettled.extend(results.keys());
                 Some(results)
             }
