@@ -283,7 +283,10 @@ impl Disk {
 
     fn overwrite(self, path: &Path, content: &[u8]) -> io::Result<File> {
         let file = self.open(path, OpenMode::Write)?;
-        file.set_len(0)?;
+        // ext4 starts to write a truncated file when it is closed, which doubles the cost of a new one.
+        if file.len()? > 0 {
+            file.set_len(0)?;
+        }
         file.write_all_at(content, 0)?;
         Ok(file)
     }
