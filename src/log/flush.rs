@@ -34,6 +34,7 @@ impl Log {
 
     /// Finishes a successful flush: raises the recovery point.
     pub(crate) fn finish_flush(&mut self, flush: &Flush) -> Result<(), Fault> {
+        self.complete_epoch_file()?;
         if !self.flush.record_success(flush) {
             return Ok(());
         }
@@ -81,6 +82,30 @@ impl Log {
         flush.sync()?;
         self.finish_flush(&flush)?;
         self.flush_now()
+    }
+
+    /// The first of three steps that replace [`Log::close`] if the caller syncs the file system
+    /// between them. Until the last one, `close` can still be used instead.
+    pub(super) fn write_before_close(&mut self) -> Result<(), Fault> {
+        self.active_segment().trim_and_release()?;
+        self.write_next_epoch_file()
+    }
+
+    /// The second step. The snapshot is a resume point, so the indexes must be durable before it.
+    pub(super) fn write_at_close(&mut self) -> Result<(), Fault> {
+        self.rename_next_epoch_file()?;
+        match self.active_segment().size() {
+            0 => Ok(()),
+            _ => self.write_snapshot(self.log_end_offset()),
+        }
+    }
+
+    /// The last step: raises the recovery point to the log end.
+    pub(super) fn finish_close(&mut self) {
+        let end = self.log_end_offset();
+        self.flush.record_durable(end);
+        self.shared.set_durable(end);
+        self.add_resume_point_at_log_end();
     }
 
     /// Whether a recovery would read at least `bytes` of durable records, so that a new resume

@@ -217,6 +217,13 @@ impl FlushState {
         })
     }
 
+    /// Records that all files of the log are durable.
+    pub(super) fn record_durable(&mut self, log_end: i64) {
+        self.recovery_point = log_end;
+        self.closed_segments.clear();
+        self.snapshots.clear();
+    }
+
     /// Records a successful flush. Returns `false` if the log was truncated since the flush
     /// started.
     pub(super) fn record_success(&mut self, flush: &Flush) -> bool {

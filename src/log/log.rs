@@ -47,12 +47,33 @@ pub(crate) struct Log {
     pub(super) recent_batch_count: usize,
     /// Whether anything was written since the log was opened after an orderly stop.
     pub(super) is_modified: bool,
-    /// Whether the directory, its topic id and its leader epochs are durable.
-    pub(super) is_dir_durable: bool,
-    /// Whether the newest leader epoch is still missing in the leader epoch file.
-    pub(super) has_unwritten_epoch: bool,
+    pub(super) dir_durability: DirDurability,
+    pub(super) epoch_file: EpochFile,
     /// Set until the first append creates the directory of the log.
     pub(super) pending_creation: Option<PendingCreation>,
+}
+
+/// Whether the directory of a log, its topic id and its leader epoch file are durable.
+///
+/// ```text
+///            a sync of the file system starts           it succeeds
+/// Unsynced <──────────────────────────────────> Syncing ───────────> Durable
+///     │              a file is written                                  ^
+///     └──────────────────────── the first append ───────────────────────┘
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DirDurability {
+    Unsynced,
+    Syncing,
+    Durable,
+}
+
+/// What the leader epoch file of a log contains (see [`super::epoch_file`]).
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct EpochFile {
+    pub(super) latest: Option<LeaderEpoch>,
+    /// Whether the file must be written before the next batch, because an entry may be wrong.
+    pub(super) is_outdated: bool,
 }
 
 /// The arguments for creating the directory of a log at the first append.
@@ -286,7 +307,7 @@ impl Log {
     ) -> Result<bool, Fault> {
         let config = self.config();
         let epoch = LeaderEpoch(header.partition_leader_epoch);
-        self.prepare_for_append(epoch, header.base_offset)?;
+        self.prepare_for_append(epoch, header.base_offset, now_ms)?;
         self.is_modified = true;
         self.active_state.had_appends = true;
         let rolled = self.should_roll(header, 0, &config, now_ms)?;
@@ -385,7 +406,7 @@ impl Log {
             match self.store_epochs(epochs.clone()) {
                 // Deleting records must work on a full disk. The next start removes the outdated
                 // epochs from the file.
-                Err(fault) if fault.is_disk_full() => self.set_unwritten_epochs(epochs),
+                Err(fault) if fault.is_disk_full() => self.set_epochs(epochs),
                 stored => stored?,
             }
         }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::checkpoint::{self, LEADER_EPOCHS};
 use super::config::LogConfig;
 use super::copied_batches::FollowerAppendError;
 use super::log::{AppendContext, AppendError, Log};
@@ -790,24 +789,6 @@ fn timestamps_can_be_searched_after_the_clock_was_set_back() {
     let later = log.delete_old_segments(40, 1_050_000).unwrap();
     later.deleted_files.remove().unwrap();
     assert_eq!(log.log_start_offset(), 40);
-}
-
-#[test]
-fn a_leaders_epoch_is_stored_with_its_first_batch() {
-    let dir = TempDir::new();
-    let mut log = open_crashed(dir.path(), small_segments());
-    append(&mut log, &batch(1, 10));
-    let stored = || checkpoint::read_epochs(Disk, &dir.path().join(LEADER_EPOCHS)).unwrap();
-    assert_eq!(stored(), [(0, 0)]);
-    sim_disk::start_recording();
-    log.start_leader_epoch(LeaderEpoch(4), 1).unwrap();
-    let written = sim_disk::stop_recording().len();
-    assert_eq!(written, 0, "a leader that only serves reads writes nothing");
-    assert_eq!(log.reader().latest_epoch(), Some(LeaderEpoch(4)));
-    assert!(!log.is_prepared(), "the next append waits for the disk");
-    log.append(&batch(1, 10), client_append(4)).unwrap();
-    assert_eq!(stored(), [(0, 0), (4, 1)]);
-    assert!(log.is_prepared());
 }
 
 #[test]

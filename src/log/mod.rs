@@ -9,7 +9,8 @@
 //! - [`record_time`]: finds the timestamp at an offset
 //! - [`validator`]: checks a batch before a leader appends it
 //! - [`rejection`]: why a batch is not appended
-//! - [`prepare`]: stores directory, topic id and leader epoch before a batch
+//! - [`prepare`]: stores directory and topic id before a batch
+//! - [`epoch_file`]: stores the leader epochs
 //! - [`roll`]: starts a new segment
 //! - [`flush`]: makes appended batches durable
 //! - [`truncate`]: removes the newest batches
@@ -41,6 +42,7 @@ pub(crate) mod clean;
 pub(crate) mod config;
 pub(crate) mod copied_batches;
 pub(crate) mod dirs;
+mod epoch_file;
 pub(crate) mod fault;
 pub(crate) mod file_cache;
 mod flush;
@@ -70,6 +72,8 @@ pub(crate) mod validator;
 
 #[cfg(test)]
 mod deleted_files_test;
+#[cfg(test)]
+mod epoch_file_test;
 #[cfg(test)]
 mod log_test;
 #[cfg(test)]

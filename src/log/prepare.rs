@@ -1,56 +1,25 @@
-//! Preparing a log for an append: its directory, its topic id and the current leader epoch must be
-//! stored before the first batch.
+//! Preparing a log for an append: its directory and its topic id must be durable before the first
+//! batch.
 
-use super::checkpoint::{self, LEADER_EPOCHS};
+use super::checkpoint::LEADER_EPOCHS;
 use super::fault::{Fault, WithPath};
 use super::layout;
-use super::leader_epochs::LeaderEpochs;
-use super::log::{Log, PendingCreation};
+use super::log::{DirDurability, Log, PendingCreation};
 use crate::base::LeaderEpoch;
-use crate::os::disk::{Disk, OpenMode};
+use crate::os::disk::OpenMode;
+use crate::os::file_system::FileSystem;
 
 impl Log {
-    /// Sets the start offset of a new leader epoch. The epoch is written to disk with its first
-    /// batch: an epoch without records is not needed after a restart, and a change of leader then
-    /// costs no `fsync` for thousands of idle logs.
-    pub(crate) fn start_leader_epoch(
-        &mut self,
-        epoch: LeaderEpoch,
-        start_offset: i64,
-    ) -> Result<(), Fault> {
-        if epoch.0 < 0 || self.epochs.latest() == Some(epoch) {
-            return Ok(());
-        }
-        let mut epochs = self.epochs.clone();
-        if epochs.assign(epoch, start_offset) {
-            self.shared.set_epochs(epochs.clone());
-            self.epochs = epochs;
-            self.has_unwritten_epoch = true;
-            if !self.is_dir_durable {
-                // The directory is not synced yet, so writing the epoch at once costs no `fsync`.
-                self.store_unwritten_epoch()?;
-            }
-        }
-        Ok(())
-    }
-
-    fn store_unwritten_epoch(&mut self) -> Result<(), Fault> {
-        if self.has_unwritten_epoch && !self.is_creation_pending() {
-            self.write_epoch_file(&self.epochs)?;
-            self.has_unwritten_epoch = false;
-        }
-        Ok(())
-    }
-
     /// Stores everything that must be durable before a batch with this leader epoch is written.
     pub(super) fn prepare_for_append(
         &mut self,
         epoch: LeaderEpoch,
         start_offset: i64,
+        now_ms: i64,
     ) -> Result<(), Fault> {
         self.create_if_pending()?;
         self.start_leader_epoch(epoch, start_offset)?;
-        self.store_unwritten_epoch()?;
+        self.store_epochs_if_due(now_ms)?;
         self.sync_new_dir()
     }
 
@@ -67,45 +36,52 @@ impl Log {
         layout::create_partition_dir(self.cache.disk(), &self.dir, topic_id)?;
         self.active_segment().create_files()?;
         self.active_segment().preallocate(&self.config())?;
-        self.write_epoch_file(&self.epochs)?;
-        (self.pending_creation, self.has_unwritten_epoch) = (None, false);
+        self.write_epoch_file(&self.epochs.clone())?;
+        self.pending_creation = None;
         Ok(())
     }
 
-    fn write_epoch_file(&self, epochs: &LeaderEpochs) -> Result<(), Fault> {
-        let path = self.dir.join(LEADER_EPOCHS);
-        let replace = match self.is_dir_durable {
-            true => Disk::write_atomically,
-            false => Disk::overwrite_without_sync,
-        };
-        checkpoint::write_epochs(self.cache.disk(), &path, &epochs.entries(), replace)
-    }
-
-    pub(super) fn store_epochs(&mut self, epochs: LeaderEpochs) -> Result<(), Fault> {
-        if !self.is_creation_pending() {
-            self.write_epoch_file(&epochs)?;
-        }
-        self.shared.set_epochs(epochs.clone());
-        (self.epochs, self.has_unwritten_epoch) = (epochs, false);
-        Ok(())
-    }
-
-    /// Sets the leader epochs without writing them. The next append writes them.
-    pub(super) fn set_unwritten_epochs(&mut self, epochs: LeaderEpochs) {
-        self.shared.set_epochs(epochs.clone());
-        (self.epochs, self.has_unwritten_epoch) = (epochs, true);
-    }
-
-    /// Whether the next append can skip syncing the directory and writing the leader epoch.
+    /// Whether a batch of the latest leader epoch can be written to the active segment at once.
     pub(crate) fn is_prepared(&self) -> bool {
-        self.is_dir_durable && !self.has_unwritten_epoch
+        self.is_dir_durable() && !self.epoch_file.is_outdated
+    }
+
+    /// Whether an append in the latest leader epoch needs no sync, even if it starts a segment. The
+    /// clock is seldom read.
+    pub(crate) fn appends_without_sync(&mut self, now_ms: impl FnOnce() -> i64) -> bool {
+        self.is_dir_durable() && !self.is_epoch_file_due(now_ms)
+    }
+
+    pub(super) fn is_dir_durable(&self) -> bool {
+        self.dir_durability == DirDurability::Durable
+    }
+
+    /// Whether a sync of this file system covers the log.
+    pub(super) fn is_in(&self, file_system: &FileSystem) -> bool {
+        file_system.contains(&self.active_segment().log.path())
+    }
+
+    /// Returns whether a sync of the file system that starts now can replace [`Log::sync_new_dir`].
+    pub(super) fn begin_dir_sync(&mut self, file_system: &FileSystem) -> bool {
+        let is_needed = !self.is_dir_durable() && self.is_in(file_system);
+        if is_needed {
+            self.dir_durability = DirDurability::Syncing;
+        }
+        is_needed
+    }
+
+    /// Records that this sync has succeeded. It does not count if the directory has changed since.
+    pub(super) fn finish_dir_sync(&mut self) {
+        if self.dir_durability == DirDurability::Syncing {
+            self.dir_durability = DirDurability::Durable;
+        }
     }
 
     /// Makes the directory, the topic id and the leader epochs durable before the first batch is
     /// written. A crash may remove a directory without batches, because the node creates it again.
     /// But batches without a topic id must never remain (UnifiedLog.maybeFlushMetadataFile).
     pub(super) fn sync_new_dir(&mut self) -> Result<(), Fault> {
-        if self.is_dir_durable {
+        if self.is_dir_durable() {
             return Ok(());
         }
         let disk = self.cache.disk();
@@ -120,7 +96,7 @@ impl Log {
         if let Some(parent) = self.dir.parent() {
             disk.sync_dir(parent).with_path(parent)?;
         }
-        self.is_dir_durable = true;
+        self.dir_durability = DirDurability::Durable;
         Ok(())
     }
 }

@@ -45,7 +45,7 @@ impl Log {
 
     /// Whether the segment exceeds `segment.ms`. The age is the difference between record
     /// timestamps; without timestamps, the time since the segment was created.
-    fn exceeds_segment_ms(
+    pub(super) fn exceeds_segment_ms(
         &mut self,
         segment: &Segment,
         incoming_timestamp: i64,
@@ -79,6 +79,7 @@ impl Log {
         if self.active_state.unfinished_roll_offset != Some(base_offset) {
             self.undo_unfinished_roll()?;
         }
+        self.complete_epoch_file()?;
         let new = Segment::open(
             &self.cache,
             &self.dir,

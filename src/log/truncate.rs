@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::active_segment::ActiveSegmentState;
 use super::fault::{Fault, WithPath};
 use super::leader_epochs::LeaderEpochs;
-use super::log::{DeletedFiles, Log};
+use super::log::{DeletedFiles, DirDurability, Log};
 use super::read::floor_segment;
 use super::rebuild_producers;
 use super::segment::Segment;
@@ -87,11 +87,14 @@ impl Log {
         self.shared.set_log_end(offset);
         self.active_state = ActiveSegmentState::new(&config, now_ms);
         // If an operation below fails, the next append syncs the directory again.
-        let is_settled = std::mem::take(&mut self.is_dir_durable);
+        let was_durable = self.is_dir_durable();
+        self.dir_durability = DirDurability::Unsynced;
         self.active_segment().create_files()?;
         self.active_segment().preallocate(&config)?;
         self.cache.disk().sync_dir(&self.dir).with_path(&self.dir)?;
-        self.is_dir_durable = is_settled;
+        if was_durable {
+            self.dir_durability = DirDurability::Durable;
+        }
         self.forget_gap_from(0);
         self.store_epochs(LeaderEpochs::default())?;
         self.update_after_truncation(offset, now_ms)?;

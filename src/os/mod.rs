@@ -6,6 +6,7 @@ pub(crate) mod allocator;
 pub(crate) mod clock;
 pub(crate) mod container;
 pub(crate) mod disk;
+pub(crate) mod file_system;
 pub(crate) mod job_thread;
 pub(crate) mod limits;
 pub(crate) mod log_levels;

@@ -180,6 +180,20 @@ impl OperationLog {
         Ok(())
     }
 
+    /// Names come first, which is the worse order for a caller that needs another one.
+    fn sync_tree(&mut self, dir: &Path) -> io::Result<()> {
+        self.ops.push(Op::SyncDir(dir.to_owned()));
+        for entry in Disk.list(dir)? {
+            let path = dir.join(entry.name);
+            if entry.is_dir {
+                self.sync_tree(&path)?;
+            } else if let Some(inode) = self.inodes.get(&fs::metadata(&path)?.ino()) {
+                self.ops.push(Op::Sync(*inode));
+            }
+        }
+        Ok(())
+    }
+
     /// The failure for the next write, if one is due.
     fn take_failure(&mut self) -> Option<Failure> {
         let (at, failure) = self.failure?;
@@ -224,6 +238,20 @@ pub(super) fn record_dir_sync(path: &Path) -> io::Result<bool> {
         }
         log.ops.push(Op::SyncDir(path.to_owned()));
         Ok(true)
+    })
+    .unwrap_or(Ok(false))
+}
+
+pub(super) fn is_recording() -> bool {
+    with_operation_log(|_| ()).is_some()
+}
+
+/// Records a sync of everything in a directory, which a crash may interrupt anywhere. Returns
+/// whether a recording runs, which replaces the real sync.
+pub(super) fn record_tree_sync(root: &Path) -> io::Result<bool> {
+    with_operation_log(|log| match log.take_sync_failure() {
+        true => Err(io::ErrorKind::Other.into()),
+        false => log.sync_tree(root).map(|()| true),
     })
     .unwrap_or(Ok(false))
 }

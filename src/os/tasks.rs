@@ -171,6 +171,25 @@ pub(crate) fn run_on_threads(threads: usize, work: impl Fn() + Sync) {
     });
 }
 
+/// Runs `work` for each item, in up to `threads_max` threads if there are many items.
+pub(crate) fn for_each_on_threads<T: Sync>(
+    items: &[T],
+    threads_max: fn() -> usize,
+    work: impl Fn(&T) + Sync,
+) {
+    const ITEMS_PER_THREAD: usize = 8;
+    let threads = match items.len().div_ceil(ITEMS_PER_THREAD) {
+        few @ ..=1 => few,
+        many => many.min(threads_max()),
+    };
+    let next = AtomicUsize::new(0);
+    run_on_threads(threads, || {
+        while let Some(item) = items.get(next.fetch_add(1, Ordering::Relaxed)) {
+            work(item);
+        }
+    });
+}
+
 /// Starts a named thread for work that often waits for the disk.
 pub(crate) fn spawn_thread(
     name: &'static str,

@@ -47,6 +47,8 @@ pub(crate) struct BackgroundWork {
     pub(super) lag_checks: ChangedPartitions,
     /// Counts the partitions that have gone offline, which fetchers must leave out.
     pub(super) offline_count: AtomicU64,
+    /// Signals that logs were created, whose directories are not durable yet.
+    pub(super) has_new_logs: Notify,
     pub(super) dir_assignments: DirAssignments,
 }
 

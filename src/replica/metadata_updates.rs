@@ -4,9 +4,9 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::thread;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tracing::{debug, error, info};
 
 use super::manager::ReplicaManager;
@@ -24,8 +24,6 @@ use crate::metadata::image::topics::{self, Topic};
 use crate::metadata::names;
 use crate::os::{clock, tasks};
 
-/// Number of partitions per thread.
-const PARTITIONS_PER_THREAD: usize = 8;
 const THREADS_MAX: usize = 16;
 
 /// Delay before a failed log creation is retried.
@@ -100,27 +98,27 @@ impl ReplicaManager {
         }
     }
 
-    /// Creates or updates partitions, in several threads if there are many: creating a log waits
-    /// for several disk operations, which can run in parallel.
+    /// Creates or updates partitions.
     pub(super) fn update_partitions(
         &self,
         image: &MetadataImage,
         partitions: Vec<RegisteredPartition<'_>>,
     ) {
-        let threads = partitions
-            .len()
-            .div_ceil(PARTITIONS_PER_THREAD)
-            .min(THREADS_MAX);
-        let queue = Mutex::new(partitions.into_iter());
-        let work = || {
-            loop {
-                let Some((topic, index, partition)) = queue.lock().next() else {
-                    return;
-                };
-                self.update_partition(image, topic, index, partition);
-            }
-        };
-        tasks::run_on_threads(threads, work);
+        let mut configs = HashMap::new();
+        for (topic, _, _) in &partitions {
+            configs
+                .entry(topic.id)
+                .or_insert_with(|| config::partition_config(&self.options, image, &topic.name));
+        }
+        let count_before = self.partitions.read().len();
+        // A new log needs no sync, and more threads would only compete for the log directory.
+        let threads = || thread::available_parallelism().map_or(1, |it| THREADS_MAX.min(it.get()));
+        tasks::for_each_on_threads(&partitions, threads, |(topic, index, registration)| {
+            self.update_partition(image, topic, *index, registration, &configs[&topic.id]);
+        });
+        if self.partitions.read().len() > count_before {
+            self.background.has_new_logs.notify_one();
+        }
     }
 
     fn update_partition(
@@ -129,16 +127,16 @@ impl ReplicaManager {
         topic: &Topic,
         index: i32,
         registration: &topics::Partition,
+        topic_config: &PartitionConfig,
     ) {
-        let topic_config = config::partition_config(&self.options, image, &topic.name);
         let partition = match self.partition(topic.id, index) {
             Some(partition) => partition,
-            None => match self.create_partition(topic, index, registration, &topic_config) {
+            None => match self.create_partition(topic, index, registration, topic_config) {
                 Some(partition) => partition,
                 None => return,
             },
         };
-        partition.apply_throttles(&topic_config, self.node);
+        partition.apply_throttles(topic_config, self.node);
         let role = LeaderAndIsr::from_registration(registration, topic_config.isr_limits);
         debug!(partition = %partition.name, leader = role.leader.0, epoch = role.leader_epoch.0, "applying leader and ISR");
         if let Err(fault) = partition.set_leader_and_isr(role, &image.brokers) {

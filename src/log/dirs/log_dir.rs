@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
+use super::group_sync::GroupSync;
 use crate::base::{DirectoryId, TopicId, TopicPartition};
 use crate::log::checkpoint::{self, CLEANER_OFFSETS, HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
 use crate::log::config::LogConfig;
@@ -40,6 +41,7 @@ pub(crate) struct LogDir {
     id: DirectoryId,
     cache: Arc<FileCache>,
     lock: Mutex<Option<FileLock>>,
+    pub(super) group_sync: GroupSync,
     /// The broker epoch of the process that closed it in order, if one did.
     clean_broker_epoch: Option<i64>,
     /// The checkpoints of the previous process, until all logs are open.
@@ -155,6 +157,7 @@ impl LogDir {
             id,
             cache: Arc::clone(cache),
             lock: Mutex::new(Some(lock)),
+            group_sync: GroupSync::open(path),
             clean_broker_epoch,
             previous: Mutex::new(previous),
             cleaner_offset: Mutex::new(cleaned_to),
@@ -464,6 +467,8 @@ impl LogDir {
     pub(crate) fn delete(&self, log: &mut Log) -> Result<DeletedDir, Fault> {
         let name = layout::marked_dir_name(log.partition(), random::random_uuid(), "-delete");
         let mut deleted = self.unopened_dir(self.rename(log, &name)?);
+        // A flush that ends after the removal of the directory must not write to it.
+        log.epoch_file.latest = log.epochs.latest();
         deleted.log = Some(log.reader().downgrade());
         Ok(deleted)
     }
@@ -544,6 +549,7 @@ impl LogDir {
 
     /// Releases the lock of a failed log directory without accessing its disk.
     pub(super) fn release_lock(&self) {
+        self.group_sync.release();
         drop(self.lock.lock().take());
     }
 

@@ -418,6 +418,13 @@ impl LogDirs {
         self.for_each_dir(|dir, _| dir.sync())
     }
 
+    /// Makes new logs durable together if they are many, which saves the syncs of their first appends.
+    pub(crate) fn sync_new_logs(&self) {
+        for dir in self.dirs() {
+            dir.group_sync.sync_new_logs();
+        }
+    }
+
     /// Takes a log directory offline together with its logs.
     pub(crate) fn take_dir_offline(&self, dir: &Arc<LogDir>, fault: Fault) -> FailedDir {
         self.dirs.write().retain(|one| !Arc::ptr_eq(one, dir));
@@ -511,9 +518,9 @@ impl LogDirs {
         for dir in self.dirs() {
             let _turn = dir.checkpoints.lock();
             let logs = self.logs_in_dir(&dir);
-            let closed = logs
-                .iter()
-                .try_for_each(|(_, handle)| handle.log.lock().close())
+            let closed = dir
+                .group_sync
+                .close_logs(logs.iter().map(|(_, handle)| &*handle.log).collect())
                 .and_then(|()| checkpoint_dir(&dir, &logs))
                 .and_then(|()| dir.close(broker_epoch));
             if let Err(fault) = closed {
@@ -568,9 +575,14 @@ impl LogHandle {
     }
 
     fn new(log: Log, dir: &Arc<LogDir>, topic_id: Option<TopicId>) -> Self {
+        let is_new = !log.is_dir_durable() && !log.is_creation_pending();
+        let (reader, log) = (log.reader(), Arc::new(Mutex::new(log)));
+        if is_new {
+            dir.group_sync.add_new_log(&log);
+        }
         Self {
-            reader: log.reader(),
-            log: Arc::new(Mutex::new(log)),
+            reader,
+            log,
             dir: Arc::clone(dir),
             topic_id,
         }

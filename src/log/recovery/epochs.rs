@@ -12,7 +12,7 @@ use crate::log::leader_epochs::LeaderEpochs;
 use crate::log::log::Log;
 use crate::log::segment::scan::{SEARCH_CHUNK_BYTES, ScanError};
 
-/// Corrects the epochs of the log, and writes them if they differ from the `stored` ones.
+/// Corrects the epochs of the log, and writes them unless the `stored` ones suffice.
 pub(super) fn correct_epochs(log: &mut Log, stored: &[(i32, i64)]) -> Result<(), Fault> {
     let (start, end) = (log.log_start_offset(), log.log_end_offset());
     let mut known = log.epochs.clone();
@@ -24,8 +24,18 @@ pub(super) fn correct_epochs(log: &mut Log, stored: &[(i32, i64)]) -> Result<(),
         epochs.assign(LeaderEpoch(epoch), offset);
     }
     epochs.truncate_from_start(start);
-    if epochs.entries() != stored {
-        log.store_epochs(epochs)?;
+    // Another recovery would find the epochs of unflushed batches in the active segment again.
+    let unflushed = log
+        .flush
+        .recovery_point()
+        .max(log.active_segment().base_offset);
+    match epochs.entries().strip_prefix(stored) {
+        Some([]) => {}
+        Some([(_, first), ..]) if *first >= unflushed => {
+            log.is_modified = true;
+            log.set_epochs(epochs);
+        }
+        Some(_) | None => log.store_epochs(epochs)?,
     }
     Ok(())
 }

@@ -41,7 +41,7 @@ use super::file_cache::LazyFile;
 use super::flush_state;
 use super::layout::{self, FileName, SegmentFile};
 use super::leader_epochs::LeaderEpochs;
-use super::log::{Log, PendingCreation};
+use super::log::{DirDurability, EpochFile, Log, PendingCreation};
 use super::producers::snapshot;
 use super::producers::{CompletedTxn, Producers};
 use super::read::SharedState;
@@ -124,7 +124,10 @@ pub(crate) fn open(
     };
     log.is_modified = !is_as_stopped || !reindexed.is_empty() || bases.is_empty();
     // The first append has made the directory durable.
-    log.is_dir_durable = log_end > 0;
+    if log_end > 0 {
+        log.dir_durability = DirDurability::Durable;
+    }
+    log.epoch_file.latest = stored.last().map(|(epoch, _)| LeaderEpoch(*epoch));
     for segment in reindexed {
         log.flush.add_closed_segment(segment);
     }
@@ -223,7 +226,7 @@ fn new_segment(options: &LogOpenOptions) -> Result<Arc<Segment>, Fault> {
     segment.create_files()?;
     segment.preallocate(&options.config)?;
     for file in segment.all_files() {
-        file.release();
+        file.close();
     }
     Ok(Arc::new(segment))
 }
@@ -248,8 +251,8 @@ fn build_log(
         flush: flush_state::FlushState::new(offset_range.1),
         recent_batch_count: 0,
         is_modified: false,
-        is_dir_durable: false,
-        has_unwritten_epoch: false,
+        dir_durability: DirDurability::Unsynced,
+        epoch_file: EpochFile::default(),
         pending_creation: None,
     }
 }

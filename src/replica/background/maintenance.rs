@@ -30,11 +30,25 @@ impl ReplicaManager {
         let (this, group) = (self.clone(), tasks.clone());
         let work = async move { this.run_maintenance(&group).await };
         tasks.spawn("replica-background", work);
+        let (this, group) = (self.clone(), tasks.clone());
+        let work = async move { this.sync_new_logs(&group).await };
+        tasks.spawn("new-logs", work);
         self.start_retention(tasks);
         self.start_producer_expiry(tasks);
         self.start_late_transaction_check(tasks);
         self.start_log_cleaner(tasks);
         self.start_move_workers(tasks);
+    }
+
+    /// Has a task of its own, because neither metadata changes nor flushes may wait for the files of
+    /// other processes.
+    async fn sync_new_logs(self: &Arc<Self>, tasks: &Tasks) {
+        let has_new_logs = &self.background.has_new_logs;
+        while tasks.until_stopped(has_new_logs.notified()).await.is_some() {
+            let this = self.clone();
+            // Without this sync, each log syncs its own files.
+            let _ = tasks::spawn_blocking(move || this.dirs.sync_new_logs()).await;
+        }
     }
 
     async fn run_maintenance(self: &Arc<Self>, tasks: &Tasks) {

@@ -548,9 +548,10 @@ impl Partition {
         Some(appended.map(|_| ()))
     }
 
-    /// Locks the log if an append need not wait for the lock or the first sync of its directory.
+    /// Locks the log if an append need not wait for the lock or a sync.
     pub(in crate::replica) fn try_lock_log(&self) -> Option<MutexGuard<'_, Log>> {
-        self.log.try_lock().filter(|log| log.is_prepared())
+        let mut log = self.log.try_lock()?;
+        log.appends_without_sync(clock::wall_ms).then_some(log)
     }
 
     async fn append_as_leader(

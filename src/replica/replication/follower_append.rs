@@ -82,16 +82,26 @@ impl Partition {
         batches: Bytes,
     ) -> Result<(), FollowerFault> {
         check_epochs(&batches, &position)?;
-        // The first batch of an epoch waits until the epoch is durable.
-        let continues_epoch = position.last_epoch == Some(position.leader_epoch);
-        if continues_epoch
-            && batches.len() <= INLINE_BYTES
+        if batches.len() <= INLINE_BYTES
+            && self.continues_epochs(&batches, &position)
             && let Some(log) = self.try_lock_log()
         {
             return self.append_fetched_locked(log, &position, &batches);
         }
         let this = self.clone();
         run_blocking(move || this.append_fetched_locked(this.log.lock(), &position, &batches)).await
+    }
+
+    /// Whether the batches need no sync of the leader epochs. Epochs rise within a log, so that is
+    /// the case if the first batch has the leader's epoch.
+    fn continues_epochs(&self, batches: &[u8], position: &FollowerPosition) -> bool {
+        let epoch = position.leader_epoch;
+        let starts_epoch = || match AnyBatches::new(batches).next() {
+            Some(Ok(AnyBatch::Current(batch))) => batch.header.partition_leader_epoch == epoch.0,
+            Some(_) | None => false,
+        };
+        position.last_epoch == Some(epoch)
+            || (starts_epoch() && self.reader().latest_epoch() <= Some(epoch))
     }
 
     fn append_fetched_locked(

@@ -230,6 +230,9 @@ fn b201_b202_leaders_that_alternate_end_with_equal_logs_and_epochs() {
         ["common", "c", "e"]
     );
     assert_eq!(cluster.equal_replicas(topics[1]).values(), ["c", "e"]);
+    // A running node may not have stored its newest epochs yet.
+    cluster.stop(1);
+    cluster.stop(2);
     for topic in topics {
         let file = format!("{topic}-0/leader-epoch-checkpoint");
         let epochs = |id| fs::read_to_string(cluster.node(id).log_dir().join(&file)).unwrap();

@@ -8,3 +8,4 @@ mod idle_partitions_are_not_read;
 mod many_acls_are_cheap;
 mod metrics_are_cheap;
 mod requests_stay_within_their_cost_limits;
+mod thousands_of_partitions_need_few_descriptors;

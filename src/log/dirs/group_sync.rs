@@ -1,0 +1,130 @@
+//! Makes many logs of one log directory durable together: new logs before their first batch, and
+//! all logs at an orderly stop.
+//!
+//! Each sync of the file system stands where every log would sync its own files. It is only a
+//! shortcut: a log that it does not cover, also after a failure, syncs these files itself.
+
+use std::path::Path;
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use tracing::warn;
+
+use crate::log::fault::Fault;
+use crate::log::log::Log;
+use crate::os::file_system::FileSystem;
+use crate::os::tasks;
+
+/// The number of logs whose waits for the disk overlap while they are closed.
+const THREADS_MAX: usize = 16;
+
+/// The file system of a log directory, and the new logs that wait for its next sync.
+#[derive(Debug)]
+pub(super) struct GroupSync {
+    file_system: Mutex<Option<Arc<FileSystem>>>,
+    new_logs: Mutex<Vec<Weak<Mutex<Log>>>>,
+}
+
+impl GroupSync {
+    pub(super) fn open(path: &Path) -> Self {
+        Self {
+            file_system: Mutex::new(FileSystem::open(path).map(Arc::new)),
+            new_logs: Mutex::default(),
+        }
+    }
+
+    /// Closes the descriptor, so that the file system can be unmounted.
+    pub(super) fn release(&self) {
+        drop(self.file_system.lock().take());
+        self.new_logs.lock().clear();
+    }
+
+    pub(super) fn add_new_log(&self, log: &Arc<Mutex<Log>>) {
+        if self.file_system.lock().is_some() {
+            self.new_logs.lock().push(Arc::downgrade(log));
+        }
+    }
+
+    /// Makes the directories of the new logs durable, if they are enough for a sync.
+    pub(super) fn sync_new_logs(&self) {
+        let count = self.new_logs.lock().len();
+        let Some(file_system) = self.file_system_for(count) else {
+            return;
+        };
+        let logs = std::mem::take(&mut *self.new_logs.lock());
+        let mut logs: Vec<_> = logs.iter().filter_map(Weak::upgrade).collect();
+        logs.retain(|log| log.lock().begin_dir_sync(&file_system));
+        if !file_system.is_cheaper_than(logs.len()) {
+            self.new_logs.lock().extend(logs.iter().map(Arc::downgrade));
+        } else if self.sync(&file_system) {
+            logs.iter().for_each(|log| log.lock().finish_dir_sync());
+        }
+    }
+
+    /// Closes logs like [`Log::close`].
+    pub(super) fn close_logs(&self, mut logs: Vec<&Mutex<Log>>) -> Result<(), Fault> {
+        logs.retain(|log| log.lock().is_modified);
+        if let Some(file_system) = self.file_system_for(logs.len()) {
+            let is_covered = |log: &&Mutex<Log>| log.lock().is_in(&file_system);
+            let (covered, others): (Vec<_>, Vec<_>) = logs.iter().copied().partition(is_covered);
+            if self.close_together(&covered, &file_system)? {
+                logs = others;
+            }
+        }
+        for_each_log(&logs, Log::close)
+    }
+
+    /// Returns false if a sync has failed, so that each log must still be closed.
+    fn close_together(
+        &self,
+        logs: &[&Mutex<Log>],
+        file_system: &FileSystem,
+    ) -> Result<bool, Fault> {
+        for step in [Log::write_before_close, Log::write_at_close] {
+            for_each_log(logs, step)?;
+            if !self.sync(file_system) {
+                return Ok(false);
+            }
+        }
+        logs.iter().for_each(|log| log.lock().finish_close());
+        Ok(true)
+    }
+
+    fn file_system_for(&self, logs: usize) -> Option<Arc<FileSystem>> {
+        let file_system = self.file_system.lock().clone();
+        file_system.filter(|it| it.is_cheaper_than(logs))
+    }
+
+    fn sync(&self, file_system: &FileSystem) -> bool {
+        let Err(error) = file_system.sync() else {
+            return true;
+        };
+        warn!(dir = %file_system.path().display(), %error, "a sync of the file system failed, so each log syncs its own files from now on");
+        self.release();
+        false
+    }
+}
+
+/// Performs a step for each log until one fails.
+fn for_each_log(
+    logs: &[&Mutex<Log>],
+    step: fn(&mut Log) -> Result<(), Fault>,
+) -> Result<(), Fault> {
+    let first_fault = Mutex::new(None);
+    tasks::for_each_on_threads(
+        logs,
+        || THREADS_MAX,
+        |log| {
+            if first_fault.lock().is_none()
+                && let Err(fault) = step(&mut log.lock())
+            {
+                first_fault.lock().get_or_insert(fault);
+            }
+        },
+    );
+    first_fault.into_inner().map_or(Ok(()), Err)
+}
+
+#[cfg(test)]
+#[path = "group_sync_test.rs"]
+mod tests;

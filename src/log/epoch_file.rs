@@ -1,0 +1,156 @@
+//! When the leader epochs of a log are written to their checkpoint file.
+//!
+//! The file may lack the newest epochs, so that a change of leader costs no `fsync` for thousands of
+//! logs. A recovery, also Kafka's (LogSegment.recover), adds each epoch that is greater than the
+//! last one in the file, with the offset of its first batch. That restores the same epochs, because
+//! the file is completed before a recovery could miss such a batch:
+//!
+//! | before | since afterwards |
+//! |---|---|
+//! | a flush raises the recovery point, which includes an orderly stop | a recovery skips the batch |
+//! | the segment is closed | compaction or a power loss may remove the batch, but not later ones |
+//! | a batch follows an epoch that is greater than its own | a recovery would ignore its epoch |
+//!
+//! An epoch without records is not needed after a restart.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use super::checkpoint::{self, LEADER_EPOCHS, WriteFile};
+use super::fault::{Fault, WithPath};
+use super::leader_epochs::LeaderEpochs;
+use super::log::{DirDurability, EpochFile, Log};
+use crate::base::LeaderEpoch;
+use crate::os::disk::{Disk, with_suffix};
+
+/// A segment is about to be closed if it has no more room than this, in bytes and in index entries.
+const NEARLY_FULL_BYTES: u64 = 1 << 20;
+const NEARLY_FULL_ENTRIES: usize = 64;
+
+impl Log {
+    /// Sets the start offset of a new leader epoch.
+    pub(crate) fn start_leader_epoch(
+        &mut self,
+        epoch: LeaderEpoch,
+        start_offset: i64,
+    ) -> Result<(), Fault> {
+        let latest = self.epochs.latest();
+        if epoch.0 < 0 || latest == Some(epoch) {
+            return Ok(());
+        }
+        let mut epochs = self.epochs.clone();
+        if !epochs.assign(epoch, start_offset) {
+            return Ok(());
+        }
+        self.set_epochs(epochs);
+        // Before the directory is synced, writing the epoch costs no `fsync`.
+        let is_new = !self.is_dir_durable();
+        self.epoch_file.is_outdated |= is_new || latest > Some(epoch);
+        match is_new {
+            true => self.store_epochs(self.epochs.clone()),
+            false => Ok(()),
+        }
+    }
+
+    pub(super) fn store_epochs(&mut self, epochs: LeaderEpochs) -> Result<(), Fault> {
+        if !self.is_creation_pending() {
+            self.write_epoch_file(&epochs)?;
+        }
+        self.set_epochs(epochs);
+        Ok(())
+    }
+
+    /// Sets the leader epochs without writing them.
+    pub(super) fn set_epochs(&mut self, epochs: LeaderEpochs) {
+        self.shared.set_epochs(epochs.clone());
+        self.epochs = epochs;
+    }
+
+    /// Whether the file lacks an epoch that has records.
+    fn has_unstored_epochs(&self) -> bool {
+        self.epochs.latest() > self.epoch_file.latest
+            && self.epochs.epoch_at(self.log_end_offset() - 1) > self.epoch_file.latest
+    }
+
+    /// Writes the file if it lacks an epoch that has records.
+    pub(super) fn complete_epoch_file(&mut self) -> Result<(), Fault> {
+        match self.has_unstored_epochs() {
+            true => self.write_epoch_file(&self.epochs_with_records()),
+            false => Ok(()),
+        }
+    }
+
+    /// Whether the next append writes the file. It does so somewhat ahead of the end of a segment,
+    /// because that is known before the batch, when the caller chooses a thread that may wait.
+    pub(super) fn is_epoch_file_due(&mut self, now_ms: impl FnOnce() -> i64) -> bool {
+        self.epoch_file.is_outdated || (self.has_unstored_epochs() && self.is_roll_near(now_ms()))
+    }
+
+    pub(super) fn store_epochs_if_due(&mut self, now_ms: i64) -> Result<(), Fault> {
+        match self.is_epoch_file_due(|| now_ms) {
+            true => self.store_epochs(self.epochs.clone()),
+            false => Ok(()),
+        }
+    }
+
+    fn is_roll_near(&mut self, now_ms: i64) -> bool {
+        let (config, segment) = (self.config(), Arc::clone(self.active_segment()));
+        let room = config.segment_bytes.saturating_sub(segment.size());
+        let entries = segment.offset_index.free_entries();
+        // The timestamps of producers may be ahead of the clock.
+        let ahead_ms = now_ms.saturating_add(config.segment_ms / 2);
+        room <= NEARLY_FULL_BYTES.min(config.segment_bytes / 2)
+            || entries.min(segment.time_index.free_entries()) <= NEARLY_FULL_ENTRIES
+            || self
+                .exceeds_segment_ms(&segment, ahead_ms, &config, ahead_ms)
+                .unwrap_or(true)
+    }
+
+    /// The first half of [`Log::complete_epoch_file`] for a caller that syncs the file system after
+    /// each half: writes a temporary file.
+    pub(super) fn write_next_epoch_file(&self) -> Result<(), Fault> {
+        if !self.has_unstored_epochs() {
+            return Ok(());
+        }
+        let (path, entries) = (self.next_epoch_file(), self.epochs_with_records().entries());
+        let disk = self.cache.disk();
+        checkpoint::write_epochs(disk, &path, &entries, Disk::overwrite_without_sync)
+    }
+
+    /// The second half: the temporary file replaces the file.
+    pub(super) fn rename_next_epoch_file(&self) -> Result<(), Fault> {
+        if !self.has_unstored_epochs() {
+            return Ok(());
+        }
+        let (from, to) = (self.next_epoch_file(), self.dir.join(LEADER_EPOCHS));
+        self.cache.disk().rename(&from, &to).with_path(&from)
+    }
+
+    fn next_epoch_file(&self) -> PathBuf {
+        with_suffix(&self.dir.join(LEADER_EPOCHS), ".tmp")
+    }
+
+    fn epochs_with_records(&self) -> LeaderEpochs {
+        let mut epochs = self.epochs.clone();
+        epochs.truncate_from_end(self.log_end_offset());
+        epochs
+    }
+
+    pub(super) fn write_epoch_file(&mut self, epochs: &LeaderEpochs) -> Result<(), Fault> {
+        let replace: WriteFile = if self.is_dir_durable() {
+            Disk::write_atomically
+        } else {
+            self.dir_durability = DirDurability::Unsynced;
+            Disk::overwrite_without_sync
+        };
+        let path = self.dir.join(LEADER_EPOCHS);
+        // After a failure, the file may have its old or its new content.
+        self.epoch_file.is_outdated = true;
+        checkpoint::write_epochs(self.cache.disk(), &path, &epochs.entries(), replace)?;
+        self.epoch_file = EpochFile {
+            latest: epochs.latest(),
+            is_outdated: false,
+        };
+        Ok(())
+    }
+}

@@ -1,0 +1,136 @@
+//! One sync of a whole file system (`syncfs`) in place of thousands of syncs of files in it.
+//!
+//! It is offered only where it guarantees as much as these syncs, and used only while it is cheaper:
+//! it also writes the data of all other users of the file system.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use parking_lot::Mutex;
+
+#[cfg(test)]
+use super::{sim, sim_disk};
+
+/// `syncfs` reports failed writes since Linux 5.8, and failed commits of the journal since 5.17.
+const OLDEST_KERNEL: (u32, u32) = (5, 17);
+/// The least number of directories whose syncs are replaced.
+const DIRS_MIN: usize = 32;
+/// The bytes that a disk writes in less time than the syncs of one directory and its files take.
+const DIRTY_BYTES_PER_DIR: u64 = 256 << 10;
+
+/// The file system that contains a directory.
+#[derive(Debug)]
+pub(crate) struct FileSystem {
+    path: PathBuf,
+    /// `syncfs` reports the failed writes since its descriptor was opened, even if another process
+    /// has seen them. So the descriptor must be older than the writes.
+    dir: fs::File,
+    device: u64,
+    /// The kernel reports a failure only once, so later syncs prove nothing. Locked during a sync.
+    has_failed: Mutex<bool>,
+}
+
+impl FileSystem {
+    /// Returns `None` unless `syncfs` is known to be reliable for this directory. Must precede the
+    /// writes that [`FileSystem::sync`] is to cover.
+    pub(crate) fn open(path: &Path) -> Option<Self> {
+        let dir = fs::OpenOptions::new().read(true).open(path).ok()?;
+        let device = dir.metadata().ok()?.dev();
+        is_reliable(&dir).then(|| Self {
+            path: path.to_owned(),
+            dir,
+            device,
+            has_failed: Mutex::new(false),
+        })
+    }
+
+    /// Whether a file exists in this file system, and not behind a link or a mount point.
+    pub(crate) fn contains(&self, path: &Path) -> bool {
+        fs::metadata(path).is_ok_and(|meta| meta.dev() == self.device)
+    }
+
+    /// Whether one sync is cheaper than the syncs of this number of directories and their files.
+    pub(crate) fn is_cheaper_than(&self, dirs: usize) -> bool {
+        #[cfg(test)]
+        if sim_disk::is_recording() {
+            return dirs > 1;
+        }
+        let dirty = || dirty_bytes(&fs::read_to_string("/proc/meminfo").ok()?);
+        dirs >= DIRS_MIN && dirty().is_some_and(|it| it / DIRTY_BYTES_PER_DIR <= dirs as u64)
+    }
+
+    /// Makes all files and names durable. An error may concern any file, also that of another
+    /// process. The kernel keeps it for that file too, so the caller then syncs its files one by one.
+    pub(crate) fn sync(&self) -> io::Result<()> {
+        let mut has_failed = self.has_failed.lock();
+        if *has_failed {
+            return Err(io::Error::other("an earlier sync has failed"));
+        }
+        self.sync_once().inspect_err(|_| *has_failed = true)
+    }
+
+    fn sync_once(&self) -> io::Result<()> {
+        #[cfg(test)]
+        sim::hooks::before_disk_change()?;
+        #[cfg(test)]
+        if sim_disk::record_tree_sync(&self.path)? {
+            return Ok(());
+        }
+        nix::unistd::syncfs(&self.dir)?;
+        // Without a journal, ext4 writes the last inodes after it has flushed the cache of the disk.
+        self.dir.sync_all()
+    }
+
+    /// The directory by which the file system was opened.
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+}
+
+fn is_reliable(dir: &fs::File) -> bool {
+    #[cfg(test)]
+    if sim_disk::is_recording() {
+        return true;
+    }
+    // These are ext4 and XFS. FUSE, for example, does not pass the call on to its server.
+    let kind = nix::sys::statfs::fstatfs(dir).map(|it| it.filesystem_type().0);
+    let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    matches!(kind, Ok(0xEF53 | 0x5846_5342)) && kernel_version(&release) >= Some(OLDEST_KERNEL)
+}
+
+fn kernel_version(release: &str) -> Option<(u32, u32)> {
+    let mut numbers = release.split(|c: char| !c.is_ascii_digit());
+    Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
+}
+
+/// The data of the whole machine that is not on a disk yet.
+fn dirty_bytes(meminfo: &str) -> Option<u64> {
+    let kib = |name: &str| {
+        let rest = meminfo.lines().find_map(|line| line.strip_prefix(name))?;
+        rest.split_whitespace().next()?.parse::<u64>().ok()
+    };
+    kib("Dirty:")?
+        .checked_add(kib("Writeback:")?)?
+        .checked_mul(1024)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kernels_are_compared_by_their_numbers() {
+        let is_new = |release| kernel_version(release) >= Some(OLDEST_KERNEL);
+        assert!(is_new("5.17-rc1\n") && is_new("6.1.0-18-amd64\n") && is_new("10.0"));
+        assert!(!is_new("5.8.18") && !is_new("4.18.0-553.el8") && !is_new("") && !is_new("6"));
+    }
+
+    #[test]
+    fn dirty_data_includes_what_is_being_written() {
+        let meminfo = "MemFree:  9 kB\nDirty:   12 kB\nWritebackTmp: 7 kB\nWriteback:  3 kB\n";
+        assert_eq!(dirty_bytes(meminfo), Some(15 << 10));
+        assert_eq!(dirty_bytes("Dirty: 12 kB\n"), None);
+    }
+}
