@@ -1,6 +1,6 @@
 //! What all other modules use: ids, deadlines, back-offs, rates, histograms, variable-length
-//! integers, a hash, regular expressions of RE2 and Java, short lists of names for the log, and
-//! the version.
+//! integers, a hash, regular expressions of RE2 and Java, short lists of names for the log, a map
+//! that is cheap to clone, and the version.
 //!
 //! This module does no I/O, reads no clock and uses no random numbers, except to seed hash maps.
 
@@ -13,6 +13,7 @@ mod lock_id;
 pub(crate) mod murmur2;
 pub(crate) mod rate;
 pub(crate) mod re2;
+mod shared_map;
 pub(crate) mod timers;
 pub(crate) mod varint;
 pub(crate) mod version;
@@ -31,3 +32,4 @@ pub(crate) use ids::{
     DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, ProducerId, TopicId, TopicPartition, Uuid,
 };
 pub(crate) use lock_id::LockId;
+pub(crate) use shared_map::SharedMap;

@@ -2,12 +2,11 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::Arc;
 
 use crate::base::{LeaderEpoch, NodeId, PartitionEpoch, TopicId};
 use crate::machine::Now;
 use crate::metadata::image::configs::{DynamicOptions, Resource};
-use crate::metadata::image::topics::{LeaderRecovery, Partition, Topic};
+use crate::metadata::image::topics::{LeaderRecovery, Partition};
 use crate::metadata::names;
 use crate::metadata::placement::{UsableBroker, place_replicas};
 use crate::metadata::record::{Record, RemoveTopicRecord, TopicRecord};
@@ -120,11 +119,7 @@ impl ControllerState {
             let message = format!("Topic '{name}' already exists.");
             return Err(Refusal::new(ErrorCode::TopicAlreadyExists, message));
         }
-        let collides = |topic: &&Arc<Topic>| names::have_same_metric_name(&topic.name, name);
-        if names::has_metric_separator(name)
-            && let Some(other) = self.image.topics.iter().find(collides)
-        {
-            let other = &other.name;
+        if let Some(other) = self.image.topics.colliding_name(name) {
             let message = format!("Topic '{name}' collides with existing topic: {other}");
             return Err(Refusal::new(ErrorCode::InvalidTopicException, message));
         }

@@ -45,22 +45,14 @@ pub(crate) fn validate_topic_name(name: &str) -> Result<(), Refusal> {
     Err(Refusal::new(ErrorCode::InvalidTopicException, message))
 }
 
-/// Returns whether two topic names have the same metric name, in which '.' is replaced by '_'.
-pub(crate) fn have_same_metric_name(a: &str, b: &str) -> bool {
-    a.len() == b.len() && a.bytes().map(metric_byte).eq(b.bytes().map(metric_byte))
-}
-
-/// Returns whether a topic name contains '.' or '_', which are the same character in metric names.
-pub(crate) fn has_metric_separator(name: &str) -> bool {
-    name.contains(['.', '_'])
+/// The name of a topic in metrics, in which '.' is replaced by '_'. Returns `None` for a name with
+/// neither character, which cannot collide with another one.
+pub(crate) fn colliding_metric_name(name: &str) -> Option<String> {
+    name.contains(['.', '_']).then(|| name.replace('.', "_"))
 }
 
 fn is_allowed_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-')
-}
-
-fn metric_byte(byte: u8) -> u8 {
-    if byte == b'.' { b'_' } else { byte }
 }
 
 #[cfg(test)]
@@ -89,8 +81,8 @@ mod tests {
 
     #[test]
     fn dots_and_underscores_give_the_same_metric_name() {
-        assert!(have_same_metric_name("a.b", "a_b"));
-        assert!(!have_same_metric_name("a.b", "a-b"));
-        assert!(has_metric_separator("a_b") && !has_metric_separator("a-b"));
+        assert_eq!(colliding_metric_name("a.b").as_deref(), Some("a_b"));
+        assert_eq!(colliding_metric_name("a_b").as_deref(), Some("a_b"));
+        assert_eq!(colliding_metric_name("a-b"), None);
     }
 }

@@ -1,11 +1,11 @@
 //! Dynamic options, by the resource that they belong to.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::base::SharedMap;
 use crate::metadata::record::{ConfigRecord, Record};
 
-use super::changed_keys::changed_keys;
 use super::error::ReplayError;
 
 /// The type of a resource with dynamic options (ConfigResource.Type).
@@ -30,7 +30,7 @@ pub(crate) type DynamicOptions = BTreeMap<String, String>;
 
 /// The dynamic options of all resources.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Configs(Arc<HashMap<Resource, Arc<DynamicOptions>>>);
+pub(crate) struct Configs(SharedMap<Resource, Arc<DynamicOptions>>);
 
 impl ResourceType {
     /// The number of this resource type in records.
@@ -79,10 +79,7 @@ impl Resource {
 impl Configs {
     /// The resources whose options differ from those of an earlier image.
     pub(crate) fn changed_since(&self, before: &Self) -> BTreeSet<Resource> {
-        if Arc::ptr_eq(&before.0, &self.0) {
-            return BTreeSet::new();
-        }
-        changed_keys(&before.0, &self.0)
+        BTreeSet::from_iter(self.0.changed_keys(&before.0, Arc::eq))
     }
 
     /// The dynamic options of a resource; `None` when none is set.
@@ -97,7 +94,7 @@ impl Configs {
 
     /// Whether no option has changed between the two. False does not mean that any differs.
     pub(crate) fn is_clone_of(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
+        self.0.is_clone_of(&other.0)
     }
 
     /// The names and options of the resources of one type, in any order.
@@ -121,29 +118,19 @@ impl Configs {
         let kind = ResourceType::from_code(code);
         let kind = kind.ok_or(ReplayError::InvalidCode(code, "resource type"))?;
         let resource = Resource::new(kind, record.resource_name.as_str());
-        let configs = Arc::make_mut(&mut self.0);
+        let mut options = self.0.remove(&resource).unwrap_or_default();
         match &record.value {
-            Some(value) => {
-                let options = configs.entry(resource).or_default();
-                Arc::make_mut(options).insert(record.name.clone(), value.clone());
-            }
-            None => {
-                if let Some(options) = configs.get_mut(&resource) {
-                    Arc::make_mut(options).remove(&record.name);
-                    if options.is_empty() {
-                        configs.remove(&resource);
-                    }
-                }
-            }
+            Some(value) => Arc::make_mut(&mut options).insert(record.name.clone(), value.clone()),
+            None => Arc::make_mut(&mut options).remove(&record.name),
+        };
+        if !options.is_empty() {
+            self.0.insert(resource, options);
         }
         Ok(())
     }
 
     pub(super) fn remove_topic_options(&mut self, name: &str) {
-        let topic = Resource::topic(name);
-        if self.0.contains_key(&topic) {
-            Arc::make_mut(&mut self.0).remove(&topic);
-        }
+        self.0.remove(&Resource::topic(name));
     }
 
     pub(super) fn append_records(&self, out: &mut Vec<Record>) {

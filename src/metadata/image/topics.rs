@@ -1,10 +1,11 @@
 //! Topics and partitions: replicas, leaders, in-sync and eligible leader replicas, reassignments.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::base::{DirectoryId, FastMap, LeaderEpoch, NodeId, PartitionEpoch, TopicId};
+use crate::base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, SharedMap, TopicId};
 use crate::metadata::image::changes::Changes;
+use crate::metadata::names;
 use crate::metadata::record::{
     NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord, PartitionRecord, Record, TopicRecord,
 };
@@ -14,8 +15,10 @@ use super::error::ReplayError;
 /// All topics, by id and by name.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Topics {
-    by_id: Arc<FastMap<TopicId, Arc<Topic>>>,
-    by_name: Arc<FastMap<Arc<str>, TopicId>>,
+    by_id: SharedMap<TopicId, Arc<Topic>>,
+    by_name: SharedMap<Arc<str>, TopicId>,
+    /// The names that may collide. Old releases of Kafka have let some of them do so.
+    by_metric_name: SharedMap<String, BTreeSet<Arc<str>>>,
 }
 
 /// A topic and its partitions.
@@ -69,14 +72,20 @@ impl Topics {
         self.by_name.get(name).copied()
     }
 
-    /// Whether no topic has changed between two images. Equal topics may also be unshared.
-    pub(crate) fn is_shared_with(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.by_id, &other.by_id)
+    /// A topic whose name differs from this one at most by '.' and '_'.
+    pub(crate) fn colliding_name(&self, name: &str) -> Option<&Arc<str>> {
+        let metric_name = names::colliding_metric_name(name)?;
+        self.by_metric_name.get(&metric_name)?.first()
+    }
+
+    /// The topics that were created, removed or replaced since an earlier image, perhaps by equal ones.
+    pub(crate) fn replaced_since(&self, before: &Self) -> Vec<TopicId> {
+        self.by_id.changed_keys(&before.by_id, Arc::ptr_eq)
     }
 
     /// All topics, in arbitrary order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<Topic>> {
-        self.by_id.values()
+        self.by_id.iter().map(|(_, topic)| topic)
     }
 
     /// All topics, sorted by name.
@@ -88,28 +97,45 @@ impl Topics {
 
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
-        self.by_id.len()
+        self.iter().count()
     }
 
     pub(super) fn create_topic(&mut self, record: &TopicRecord) -> Result<(), ReplayError> {
-        if self.by_name.contains_key(&record.name) || self.by_id.contains_key(&record.topic_id) {
+        if self.topic_id(&record.name).is_some() || self.topic_by_id(record.topic_id).is_some() {
             return Err(ReplayError::DuplicateTopic(record.name.to_string()));
         }
-        Arc::make_mut(&mut self.by_name).insert(record.name.clone(), record.topic_id);
+        self.by_name.insert(record.name.clone(), record.topic_id);
+        self.change_colliding_names(&record.name, |all| all.insert(record.name.clone()));
         let topic = Topic {
             name: record.name.clone(),
             id: record.topic_id,
             partitions: BTreeMap::new(),
         };
-        Arc::make_mut(&mut self.by_id).insert(record.topic_id, Arc::new(topic));
+        self.by_id.insert(record.topic_id, Arc::new(topic));
         Ok(())
     }
 
     pub(super) fn remove_topic(&mut self, id: TopicId) -> Result<Arc<str>, ReplayError> {
-        let topic = Arc::make_mut(&mut self.by_id).remove(&id);
+        let topic = self.by_id.remove(&id);
         let topic = topic.ok_or(ReplayError::UnknownTopic(id))?;
-        Arc::make_mut(&mut self.by_name).remove(&topic.name);
+        self.by_name.remove(&topic.name);
+        self.change_colliding_names(&topic.name, |all| all.remove(&topic.name));
         Ok(topic.name.clone())
+    }
+
+    fn change_colliding_names(
+        &mut self,
+        name: &str,
+        change: impl FnOnce(&mut BTreeSet<Arc<str>>) -> bool,
+    ) {
+        let Some(metric_name) = names::colliding_metric_name(name) else {
+            return;
+        };
+        let mut all = self.by_metric_name.remove(&metric_name).unwrap_or_default();
+        change(&mut all);
+        if !all.is_empty() {
+            self.by_metric_name.insert(metric_name, all);
+        }
     }
 
     pub(super) fn set_partition(&mut self, record: &PartitionRecord) -> Result<(), ReplayError> {
@@ -134,7 +160,7 @@ impl Topics {
     /// Removes the eligible leader replicas of a topic; an empty name means all topics.
     pub(super) fn clear_elr(&mut self, name: &str, changes: &mut Changes) {
         let ids: Vec<TopicId> = if name.is_empty() {
-            self.by_id.keys().copied().collect()
+            self.iter().map(|topic| topic.id).collect()
         } else {
             self.topic_id(name).into_iter().collect()
         };
@@ -169,7 +195,7 @@ impl Topics {
     }
 
     fn topic_mut(&mut self, id: TopicId) -> Result<&mut Topic, ReplayError> {
-        Arc::make_mut(&mut self.by_id)
+        self.by_id
             .get_mut(&id)
             .map(Arc::make_mut)
             .ok_or(ReplayError::UnknownTopic(id))

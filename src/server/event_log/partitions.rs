@@ -24,7 +24,7 @@ use crate::quorum::QuorumView;
 use crate::replica::manager::ReplicaManager;
 use crate::server::parts::NodeParts;
 
-/// A comparison visits every topic, so the changes of this time share one.
+/// A comparison visits all partitions of a changed topic, so the changes of this time share one.
 const PAUSE: Duration = Duration::from_millis(50);
 const CATCH_UP_CHECK: Duration = Duration::from_millis(250);
 /// A failover or a small reassignment ends within this time.
@@ -104,18 +104,16 @@ impl PartitionLog {
     }
 
     fn compare(&self, before: &MetadataImage, after: &MetadataImage) {
-        let mut changed = Vec::new();
         let options = after.configs.changed_since(&before.configs);
-        if options.is_empty() && after.topics.is_shared_with(&before.topics) {
+        let replaced = after.topics.replaced_since(&before.topics);
+        if options.is_empty() && replaced.is_empty() {
             return;
         }
-        let affects_all = options.iter().any(|it| it.kind == ResourceType::Broker);
-        for topic in after.topics.iter() {
-            let old = before.topics.topic_by_id(topic.id);
-            if affects_all || !old.is_some_and(|old| Arc::ptr_eq(old, topic)) {
-                changed.push(topic);
-            }
-        }
+        let present = |id: &TopicId| after.topics.topic_by_id(*id);
+        let mut changed: Vec<_> = match options.iter().any(|it| it.kind == ResourceType::Broker) {
+            true => after.topics.iter().collect(),
+            false => replaced.iter().filter_map(present).collect(),
+        };
         let of_topics = options.iter().filter(|it| it.kind == ResourceType::Topic);
         changed.extend(of_topics.filter_map(|it| after.topics.topic_by_name(&it.name)));
         changed.sort_unstable_by_key(|topic| &topic.name);
