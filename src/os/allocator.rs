@@ -20,6 +20,22 @@ const MIN_PAGE_BYTES: usize = 4096;
 /// The global allocator of this process.
 pub(crate) struct Allocator;
 
+#[cfg(test)]
+thread_local! {
+    static ALLOCATED_BYTES: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
+/// The sizes of all blocks that this thread has allocated or resized.
+#[cfg(test)]
+pub(crate) fn allocated_bytes() -> usize {
+    ALLOCATED_BYTES.get()
+}
+
+#[cfg(test)]
+fn count_allocation(bytes: usize) {
+    ALLOCATED_BYTES.set(ALLOCATED_BYTES.get().wrapping_add(bytes));
+}
+
 /// Whether mmap(2) serves this layout. Blocks are freed by the same rule.
 fn is_large_block(layout: Layout) -> bool {
     layout.size() >= LARGE_BLOCK_BYTES && layout.align() <= MIN_PAGE_BYTES
@@ -29,6 +45,8 @@ fn is_large_block(layout: Layout) -> bool {
 // caller must repeat, decides which of them owns a block.
 unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        #[cfg(test)]
+        count_allocation(layout.size());
         if is_large_block(layout) {
             return map_pages(layout.size());
         }
@@ -37,6 +55,8 @@ unsafe impl GlobalAlloc for Allocator {
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        #[cfg(test)]
+        count_allocation(layout.size());
         if is_large_block(layout) {
             // The kernel fills new pages with zeros.
             return map_pages(layout.size());
@@ -56,6 +76,8 @@ unsafe impl GlobalAlloc for Allocator {
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
+        #[cfg(test)]
+        count_allocation(new_size);
         // SAFETY: the caller guarantees that the new size is valid with this alignment.
         let new = unsafe { Layout::from_size_align_unchecked(new_size, layout.align()) };
         if !is_large_block(layout) && !is_large_block(new) {

@@ -41,6 +41,8 @@ pub(crate) struct BackgroundWork {
     pub(super) producers: ChangedPartitions,
     /// Led partitions with an open transaction, which may hang.
     pub(super) open_transactions: ChangedPartitions,
+    /// Partitions that were created or removed, or whose leader or ISR has changed.
+    pub(super) roles: ChangedPartitions,
     /// Partitions with a proposal for their ISR that is not on its way to the controller.
     pub(super) isr_proposals: ChangedPartitions,
     /// Led partitions with a follower that may lag.

@@ -1,7 +1,7 @@
 //! Applies metadata changes to the replicas of this node: creates, configures and removes
 //! partitions, and updates their leader and ISR.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread;
@@ -36,9 +36,9 @@ impl ReplicaManager {
     /// Applies the changes between the previous metadata image and `image`. Blocks on disk I/O.
     pub(crate) fn apply_metadata_changes(&self, image: &Arc<MetadataImage>, changes: &Changes) {
         let mut applied = self.applied_image.lock();
-        *applied = Some(image.clone());
+        let before = applied.replace(image.clone()).unwrap_or_default();
         for (id, name) in &changes.removed_topics {
-            self.delete_topic(*id, name);
+            self.delete_topic(*id, name, &before);
         }
         let changed = changes.partitions.iter().flat_map(|(id, indexes)| {
             let topic = image.topics.topic_by_id(*id);
@@ -50,15 +50,17 @@ impl ReplicaManager {
         });
         let (here, elsewhere): (Vec<_>, Vec<_>) =
             changed.partition(|(_, _, it)| it.replicas.contains(&self.node));
-        let mut has_removed = !changes.removed_topics.is_empty();
+        let mut with_removals: BTreeSet<_> = changes.removed_topics.values().cloned().collect();
         for (topic, index, _) in elsewhere {
-            has_removed |= self.leave(topic, index);
+            if self.leave(topic, index) {
+                with_removals.insert(topic.name.clone());
+            }
         }
-        has_removed |= self.forget_reported_logs(image);
-        if has_removed {
+        with_removals.extend(self.forget_reported_logs(image));
+        if !with_removals.is_empty() {
             let failed = self.dirs.sync();
             self.handle_failed_dirs(failed);
-            self.rewrite_checkpoints();
+            self.rewrite_checkpoints(&with_removals);
         }
         self.update_partitions(image, here);
         self.apply_config_changes(image, changes);
@@ -82,11 +84,19 @@ impl ReplicaManager {
         self.follower_quota.apply_options(clock::now());
         // The lists of throttled replicas grow with a topic, so each is parsed once.
         let mut configs = HashMap::new();
-        for partition in self.partitions() {
+        let partitions = if affects_all {
+            self.partitions()
+        } else {
+            let of_topics = changes.configs.iter();
+            let of_topics = of_topics.filter(|it| it.kind == ResourceType::Topic);
+            let topics = of_topics.filter_map(|it| image.topics.topic_by_name(&it.name));
+            let local = topics.flat_map(|topic| keys_of(topic));
+            local
+                .filter_map(|(id, index)| self.partition(id, index))
+                .collect()
+        };
+        for partition in partitions {
             let name = &*partition.name.topic;
-            if !affects_all && !changes.configs.contains(&Resource::topic(name)) {
-                continue;
-            }
             let config = configs
                 .entry(partition.topic_id)
                 .or_insert_with(|| config::partition_config(&self.options, image, name));
@@ -142,6 +152,7 @@ impl ReplicaManager {
         if let Err(fault) = partition.set_leader_and_isr(role, &image.brokers) {
             self.background.report_fault(&partition.name, &fault);
         }
+        self.background.roles.insert(partition.key());
         partition.withdrawal.lock().registration_changed();
         if !registration.elr.contains(&self.node) {
             partition.set_eligible_copy(false);
@@ -278,19 +289,23 @@ impl ReplicaManager {
         }
     }
 
-    fn delete_topic(&self, id: TopicId, name: &str) {
+    /// `before` is the image with which the partitions of the topic were last updated.
+    fn delete_topic(&self, id: TopicId, name: &str, before: &MetadataImage) {
         self.offline_partitions
             .write()
             .retain(|(topic, _)| *topic != id);
         self.delete_damaged_logs(|partition| &*partition.topic == name);
         let mut departed = self.departed_traffic.lock();
         let mut partitions = self.partitions.write();
-        let deleted: Vec<_> = partitions
-            .extract_if(|(topic, _), _| *topic == id)
-            .collect();
-        departed.add_deleted(id, deleted.iter().map(|(_, it)| it.traffic.counts()));
+        let keys = before
+            .topics
+            .topic_by_id(id)
+            .into_iter()
+            .flat_map(|it| keys_of(it));
+        let deleted: Vec<_> = keys.filter_map(|key| partitions.remove(&key)).collect();
+        departed.add_deleted(id, deleted.iter().map(|it| it.traffic.counts()));
         drop((partitions, departed));
-        for (_, partition) in deleted {
+        for partition in deleted {
             self.remove_partition(&partition, Removal::TopicDeleted);
         }
     }
@@ -323,6 +338,7 @@ impl ReplicaManager {
     /// its log.
     fn remove_partition(&self, partition: &Arc<Partition>, removal: Removal) {
         partition.mark_removed(removal);
+        self.background.roles.insert(partition.key());
         let name = &partition.name;
         self.background.cancel_flushes(name);
         // The next retention and expiry rounds find the partition removed and drop its timers.
@@ -366,14 +382,29 @@ impl ReplicaManager {
         self.effective_image.send_replace(image.clone());
     }
 
-    /// Rewrites the checkpoint files without the removed partitions. These files contain names and
-    /// not topic ids: after a crash, a new topic with the same name must not get the offsets of the
-    /// deleted one.
-    fn rewrite_checkpoints(&self) {
-        let mut failed = self.dirs.checkpoint();
-        failed.extend(self.checkpoint_high_watermarks());
+    /// Rewrites the checkpoint files that have offsets of removed partitions of these topics. The
+    /// files contain names and not topic ids: after a crash, a new topic with the same name must not
+    /// get the offsets of the deleted one. An offset of 0 means the same as none, and can stay until
+    /// the next round.
+    fn rewrite_checkpoints(&self, topics: &BTreeSet<Arc<str>>) {
+        let outdated = self.dirs.checkpoints_with(topics.iter().map(|it| &**it));
+        let mut failed = Vec::new();
+        if outdated.recovery_points {
+            failed.extend(self.dirs.checkpoint_points());
+        }
+        if outdated.log_start_offsets {
+            failed.extend(self.dirs.checkpoint_starts());
+        }
+        if outdated.high_watermarks {
+            failed.extend(self.checkpoint_high_watermarks());
+        }
         self.handle_failed_dirs(failed);
+        self.background.request_checkpoint();
     }
+}
+
+fn keys_of(topic: &Topic) -> impl Iterator<Item = (TopicId, i32)> {
+    topic.partitions.keys().map(|index| (topic.id, *index))
 }
 
 /// The log directory that the metadata assigns to the replica on this node, if any.

@@ -31,6 +31,8 @@ mod throttler;
 pub(crate) mod traffic;
 
 #[cfg(test)]
+mod metadata_updates_test;
+#[cfg(test)]
 mod reassignment_test;
 #[cfg(test)]
 mod restart_test;

@@ -13,7 +13,8 @@
 use std::sync::Arc;
 
 use super::log_dir::{DeletedDir, LogDir, NewLog, PartitionDir};
-use super::manager::{LogDirs, LogHandle, entries};
+use super::log_map::LogHandle;
+use super::manager::{LogDirs, entries};
 use crate::base::TopicPartition;
 use crate::log::config::LogConfig;
 use crate::log::fault::Fault;

@@ -1,6 +1,6 @@
 //! One log directory: its lock file, identity and checkpoints, and the partition directories in it.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -51,6 +51,8 @@ pub(crate) struct LogDir {
     /// Held while checkpoints are collected and written, so that an older one never replaces a
     /// newer one.
     pub(super) checkpoints: Mutex<()>,
+    /// The topics that may have an offset above 0 in each checkpoint file.
+    topics_with_offsets: Mutex<HashMap<&'static str, HashSet<Arc<str>>>>,
     /// The last known offsets of logs with damaged or missing files. Checkpoints keep these
     /// entries.
     kept: Mutex<HashMap<TopicPartition, CheckpointedOffsets>>,
@@ -159,6 +161,7 @@ impl LogDir {
             lock: Mutex::new(Some(lock)),
             group_sync: GroupSync::open(path),
             clean_broker_epoch,
+            topics_with_offsets: Mutex::new(previous.topics_with_offsets()),
             previous: Mutex::new(previous),
             cleaner_offset: Mutex::new(cleaned_to),
             checkpoints: Mutex::default(),
@@ -511,7 +514,7 @@ impl LogDir {
     /// Writes a checkpoint with these offsets, and with those of logs that are not open.
     pub(super) fn write_checkpoint(
         &self,
-        name: &str,
+        name: &'static str,
         offsets: &[(TopicPartition, i64)],
         of_kept: fn(&CheckpointedOffsets) -> i64,
     ) -> Result<(), Fault> {
@@ -526,7 +529,22 @@ impl LogDir {
             .iter()
             .map(|(partition, offset)| (partition, *offset));
         let path = self.path.join(name);
-        checkpoint::write_offsets(self.cache.disk(), &path, entries.chain(kept))
+        let entries = entries.chain(kept);
+        let written = checkpoint::write_offsets(self.cache.disk(), &path, entries.clone());
+        let mut by_file = self.topics_with_offsets.lock();
+        let topics = by_file.entry(name).or_default();
+        // After a failure, the file may have its old or its new content.
+        if written.is_ok() {
+            topics.clear();
+        }
+        add_topics_with_offsets(topics, entries);
+        written
+    }
+
+    /// Whether a checkpoint file may have an offset above 0 for a partition of this topic.
+    pub(super) fn has_offsets_in(&self, file: &str, topic: &str) -> bool {
+        let by_file = self.topics_with_offsets.lock();
+        by_file.get(file).is_some_and(|it| it.contains(topic))
     }
 
     /// Writes the clean shutdown file and removes the lock. All logs must be closed and all
@@ -694,6 +712,30 @@ impl PreviousCheckpoints {
             log_starts: offsets(LOG_STARTS)?,
             high_watermarks: offsets(HIGH_WATERMARKS)?,
         })
+    }
+
+    fn topics_with_offsets(&self) -> HashMap<&'static str, HashSet<Arc<str>>> {
+        let files = [
+            (RECOVERY_POINTS, &self.recovery_points),
+            (LOG_STARTS, &self.log_starts),
+            (HIGH_WATERMARKS, &self.high_watermarks),
+        ];
+        HashMap::from(files.map(|(file, offsets)| {
+            let mut topics = HashSet::new();
+            add_topics_with_offsets(&mut topics, offsets.iter().map(|(it, at)| (it, *at)));
+            (file, topics)
+        }))
+    }
+}
+
+fn add_topics_with_offsets<'a>(
+    topics: &mut HashSet<Arc<str>>,
+    entries: impl Iterator<Item = (&'a TopicPartition, i64)>,
+) {
+    for (partition, offset) in entries {
+        if offset > 0 && !topics.contains(&partition.topic) {
+            topics.insert(partition.topic.clone());
+        }
     }
 }
 

@@ -11,18 +11,16 @@ use parking_lot::{Mutex, RwLock};
 use tracing::warn;
 
 use super::log_dir::{DeletedDir, LockedDir, LogDir, NewLog, NodeIdentity, PartitionDir};
+use super::log_map::{LogHandle, LogMap};
 use crate::base::{DirectoryId, TopicId, TopicPartition};
 use crate::log::checkpoint::{HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
 use crate::log::config::LogConfig;
 use crate::log::fault::Fault;
 use crate::log::file_cache::{FileCache, FileLimits};
 use crate::log::log::Log;
-use crate::log::read::LogReader;
 use crate::log::recovery::RecoveryProgress;
 use crate::os::disk::Disk;
 use crate::os::tasks;
-
-pub(super) type LogMap = RwLock<HashMap<TopicPartition, LogHandle>>;
 
 /// The available log directories and their logs.
 #[derive(Debug)]
@@ -30,9 +28,9 @@ pub(crate) struct LogDirs {
     /// The paths of all configured log directories, including offline ones.
     paths: Vec<PathBuf>,
     dirs: RwLock<Vec<Arc<LogDir>>>,
-    pub(super) logs: LogMap,
+    pub(super) logs: RwLock<LogMap>,
     /// Copies of logs that are being moved to another log directory.
-    pub(super) futures: LogMap,
+    pub(super) futures: RwLock<LogMap>,
     /// Logs that could not be opened because their files are damaged.
     pub(super) damaged: RwLock<HashMap<TopicPartition, DamagedLog>>,
     /// Log directories that failed since the start.
@@ -48,22 +46,19 @@ pub(crate) enum DirLookup {
     Unknown,
 }
 
-/// A log with its lock, and a reader that does not need the lock.
-#[derive(Clone, Debug)]
-pub(crate) struct LogHandle {
-    /// The log. Its lock must never be held across an await.
-    pub(crate) log: Arc<Mutex<Log>>,
-    pub(crate) reader: LogReader,
-    pub(crate) dir: Arc<LogDir>,
-    /// The topic id, or `None` if the partition directory does not contain it.
-    pub(crate) topic_id: Option<TopicId>,
-}
-
 /// A log that is not available because files are corrupt or missing.
 #[derive(Debug)]
 pub(super) struct DamagedLog {
     pub(super) partition_dir: PartitionDir,
     pub(super) dir: Arc<LogDir>,
+}
+
+/// A selection of the checkpoint files.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Checkpoints {
+    pub(crate) high_watermarks: bool,
+    pub(crate) recovery_points: bool,
+    pub(crate) log_start_offsets: bool,
 }
 
 /// A log directory that failed, with the cause.
@@ -379,12 +374,8 @@ impl LogDirs {
 
     fn emptiest_first(&self) -> Vec<Arc<LogDir>> {
         let (logs, futures) = (self.logs.read(), self.futures.read());
-        let count = |dir: &Arc<LogDir>| {
-            let here = |handle: &&LogHandle| Arc::ptr_eq(&handle.dir, dir);
-            logs.values().chain(futures.values()).filter(here).count()
-        };
         let mut dirs = self.dirs();
-        dirs.sort_by_cached_key(count);
+        dirs.sort_by_key(|dir| logs.count_in(dir) + futures.count_in(dir));
         dirs
     }
 
@@ -415,7 +406,7 @@ impl LogDirs {
 
     /// Makes renamed and created partition directories durable.
     pub(crate) fn sync(&self) -> Vec<FailedDir> {
-        self.for_each_dir(|dir, _| dir.sync())
+        self.for_each_dir(|dir| dir.sync())
     }
 
     /// Makes new logs durable together if they are many, which saves the syncs of their first appends.
@@ -429,7 +420,7 @@ impl LogDirs {
     pub(crate) fn take_dir_offline(&self, dir: &Arc<LogDir>, fault: Fault) -> FailedDir {
         self.dirs.write().retain(|one| !Arc::ptr_eq(one, dir));
         for logs in [&self.logs, &self.futures] {
-            logs.write().retain(|_, log| !Arc::ptr_eq(&log.dir, dir));
+            logs.write().remove_all_in(dir);
         }
         let mut damaged = self.damaged.write();
         damaged.retain(|_, log| !Arc::ptr_eq(&log.dir, dir));
@@ -445,17 +436,35 @@ impl LogDirs {
         }
     }
 
+    /// The checkpoints in which these topics have offsets. Waits for those that are being
+    /// written, which may contain logs that were just removed.
+    pub(crate) fn checkpoints_with<'a>(
+        &self,
+        topics: impl Iterator<Item = &'a str> + Clone,
+    ) -> Checkpoints {
+        let mut found = Checkpoints::default();
+        for dir in self.dirs() {
+            let _turn = dir.checkpoints.lock();
+            let is_in = |file| topics.clone().any(|it| dir.has_offsets_in(file, it));
+            found.high_watermarks |= is_in(HIGH_WATERMARKS);
+            found.recovery_points |= is_in(RECOVERY_POINTS);
+            found.log_start_offsets |= is_in(LOG_STARTS);
+        }
+        found
+    }
+
     /// Writes the recovery points and log start offsets of all log directories.
+    #[cfg(test)]
     pub(crate) fn checkpoint(&self) -> Vec<FailedDir> {
-        self.for_each_dir(checkpoint_dir)
+        self.for_each_dir(|dir| checkpoint_dir(dir, &self.logs_in_dir(dir)))
     }
 
     pub(crate) fn checkpoint_points(&self) -> Vec<FailedDir> {
-        self.for_each_dir(write_points)
+        self.for_each_dir(|dir| write_points(dir, &self.logs_in_dir(dir)))
     }
 
     pub(crate) fn checkpoint_starts(&self) -> Vec<FailedDir> {
-        self.for_each_dir(write_starts)
+        self.for_each_dir(|dir| write_starts(dir, &self.logs_in_dir(dir)))
     }
 
     /// Rewrites checkpoints with offsets beyond those of the loaded logs, left by a crash between a
@@ -501,13 +510,20 @@ impl LogDirs {
     /// Writes the high watermarks of all log directories.
     pub(crate) fn checkpoint_high_watermarks(
         &self,
-        high_watermark_of: &dyn Fn(&TopicPartition) -> Option<i64>,
+        high_watermark_of: &dyn Fn(TopicId, i32) -> Option<i64>,
     ) -> Vec<FailedDir> {
-        self.for_each_dir(|dir, logs| {
-            let known = |(partition, _): &(TopicPartition, LogHandle)| {
-                high_watermark_of(partition).map(|offset| (partition.clone(), offset))
+        self.for_each_dir(|dir| {
+            let mut logs = Vec::new();
+            for map in [&self.logs, &self.futures] {
+                let map = map.read();
+                let here = map.iter().filter(|(_, log)| Arc::ptr_eq(&log.dir, dir));
+                logs.extend(here.map(|(name, log)| (name.clone(), log.topic_id)));
+            }
+            let known = |(name, id): (TopicPartition, Option<TopicId>)| {
+                let id = id.or_else(|| self.log(&name)?.topic_id)?;
+                high_watermark_of(id, name.partition).map(|offset| (name, offset))
             };
-            let known: Vec<_> = logs.iter().filter_map(known).collect();
+            let known: Vec<_> = logs.into_iter().filter_map(known).collect();
             dir.write_checkpoint(HIGH_WATERMARKS, &known, |kept| kept.high_watermark)
         })
     }
@@ -533,15 +549,11 @@ impl LogDirs {
 
     /// Writes a checkpoint in each log directory. If a disk is full, the old checkpoint stays and
     /// the next attempt may succeed.
-    fn for_each_dir(
-        &self,
-        work: impl Fn(&Arc<LogDir>, &[(TopicPartition, LogHandle)]) -> Result<(), Fault>,
-    ) -> Vec<FailedDir> {
+    fn for_each_dir(&self, work: impl Fn(&Arc<LogDir>) -> Result<(), Fault>) -> Vec<FailedDir> {
         let mut failed = Vec::new();
         for dir in self.dirs() {
             let _turn = dir.checkpoints.lock();
-            let here = self.logs_in_dir(&dir);
-            match work(&dir, &here) {
+            match work(&dir) {
                 Err(fault) if fault.is_transient() => {
                     warn!(dir = %dir.path().display(), %fault, "writing a checkpoint failed, will retry");
                 }
@@ -553,7 +565,7 @@ impl LogDirs {
     }
 }
 
-pub(super) fn entries(logs: &LogMap) -> Vec<(TopicPartition, LogHandle)> {
+pub(super) fn entries(logs: &RwLock<LogMap>) -> Vec<(TopicPartition, LogHandle)> {
     let logs = logs.read();
     let entry =
         |(partition, handle): (&TopicPartition, &LogHandle)| (partition.clone(), handle.clone());
@@ -566,7 +578,7 @@ impl LogHandle {
         log: Log,
         dir: &Arc<LogDir>,
         topic_id: Option<TopicId>,
-        logs: &LogMap,
+        logs: &RwLock<LogMap>,
     ) -> Self {
         let partition = log.partition().clone();
         let handle = Self::new(log, dir, topic_id);
@@ -851,7 +863,7 @@ mod tests {
                 scope.spawn(|| {
                     for _ in 0..50 {
                         assert!(dirs.checkpoint().is_empty());
-                        assert!(dirs.checkpoint_high_watermarks(&|_| Some(3)).is_empty());
+                        assert!(dirs.checkpoint_high_watermarks(&|_, _| Some(3)).is_empty());
                     }
                 });
             }

@@ -2,6 +2,7 @@
 //!
 //! - [`manager`]: all log directories and the logs in them
 //! - [`log_dir`]: one log directory
+//! - [`log_map`]: the logs by their partitions
 //! - [`group_sync`]: one sync for many logs
 //! - [`damaged`]: logs that cannot be opened
 //! - [`futures`]: the copies of logs that move to another log directory
@@ -11,9 +12,11 @@ mod damaged;
 mod futures;
 mod group_sync;
 pub(crate) mod log_dir;
+mod log_map;
 mod manager;
 pub(crate) mod relocate;
 
+pub(crate) use self::log_map::LogHandle;
 pub(crate) use self::manager::{
-    CreateLogError, DirLookup, FailedDir, LoadOptions, LogCounts, LogDirs, LogHandle,
+    Checkpoints, CreateLogError, DirLookup, FailedDir, LoadOptions, LogCounts, LogDirs,
 };

@@ -1,7 +1,6 @@
 //! Background maintenance: checkpoints, flushes, removal of deleted files, and retries of failed
 //! log creations. It sleeps until one of them is due.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -9,7 +8,7 @@ use tracing::warn;
 
 use crate::base::TopicPartition;
 use crate::config::options::Options;
-use crate::log::dirs::FailedDir;
+use crate::log::dirs::{Checkpoints, FailedDir};
 use crate::log::log::Log;
 use crate::os::clock;
 use crate::os::tasks::{self, Tasks};
@@ -69,13 +68,14 @@ impl ReplicaManager {
             }
             let now = clock::now();
             let due = rounds.take_due(now);
-            if due.any() {
+            let is_any_due = due != Checkpoints::default();
+            if is_any_due {
                 // Appends from now on count for the next round of checkpoints.
                 self.background.begin_checkpoint();
             } else if self.background.needs_checkpoint() {
                 rounds.start_timers(now, &self.options);
             }
-            if !due.any() && !self.background.has_due_work(now) {
+            if !is_any_due && !self.background.has_due_work(now) {
                 continue;
             }
             let this = self.clone();
@@ -88,7 +88,7 @@ impl ReplicaManager {
     }
 
     /// Returns whether the node still has the log directories that it needs.
-    fn do_due_maintenance(&self, now: Instant, due_checkpoints: DueCheckpoints) -> bool {
+    fn do_due_maintenance(&self, now: Instant, due_checkpoints: Checkpoints) -> bool {
         let due = self.background.take_due_work(now);
         for topic_partition in due.flushes {
             self.flush_partition(&topic_partition);
@@ -139,12 +139,10 @@ impl ReplicaManager {
     }
 
     pub(in crate::replica) fn checkpoint_high_watermarks(&self) -> Vec<FailedDir> {
-        let partitions = self.partitions().into_iter();
-        let known =
-            partitions.map(|partition| (partition.name.clone(), partition.high_watermark()));
-        let known: HashMap<TopicPartition, i64> = known.collect();
-        self.dirs
-            .checkpoint_high_watermarks(&|name| known.get(name).copied())
+        self.dirs.checkpoint_high_watermarks(&|topic, index| {
+            let partitions = self.partitions.read();
+            Some(partitions.get(&(topic, index))?.high_watermark())
+        })
     }
 }
 
@@ -154,19 +152,6 @@ struct CheckpointTimers {
     high_watermarks: Option<Instant>,
     recovery_points: Option<Instant>,
     log_start_offsets: Option<Instant>,
-}
-
-#[derive(Clone, Copy, Default)]
-struct DueCheckpoints {
-    high_watermarks: bool,
-    recovery_points: bool,
-    log_start_offsets: bool,
-}
-
-impl DueCheckpoints {
-    fn any(self) -> bool {
-        self.high_watermarks || self.recovery_points || self.log_start_offsets
-    }
 }
 
 impl CheckpointTimers {
@@ -181,9 +166,9 @@ impl CheckpointTimers {
         self.log_start_offsets.get_or_insert(starts);
     }
 
-    fn take_due(&mut self, now: Instant) -> DueCheckpoints {
+    fn take_due(&mut self, now: Instant) -> Checkpoints {
         let take_if_due = |at: &mut Option<Instant>| at.take_if(|at| *at <= now).is_some();
-        DueCheckpoints {
+        Checkpoints {
             high_watermarks: take_if_due(&mut self.high_watermarks),
             recovery_points: take_if_due(&mut self.recovery_points),
             log_start_offsets: take_if_due(&mut self.log_start_offsets),

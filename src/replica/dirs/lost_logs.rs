@@ -113,9 +113,9 @@ impl ReplicaManager {
     }
 
     /// Forgets the lost logs that `image` records as such, or no longer assigns to this node.
-    /// Returns whether there were any. Their offsets must then leave the checkpoints before a new
+    /// Returns their topics. Their offsets must then leave the checkpoints before a new
     /// log is created.
-    pub(in crate::replica) fn forget_reported_logs(&self, image: &MetadataImage) -> bool {
+    pub(in crate::replica) fn forget_reported_logs(&self, image: &MetadataImage) -> Vec<Arc<str>> {
         let mut lost = self.lost_logs.lock();
         let reported = lost.extract_if(|(topic, index), _| {
             let registration = image.partition_by_id(*topic, *index);
@@ -126,7 +126,7 @@ impl ReplicaManager {
         for (_, name) in &reported {
             self.dirs.forget_offsets_of_lost_log(name);
         }
-        !reported.is_empty()
+        reported.into_iter().map(|(_, name)| name.topic).collect()
     }
 
     /// Whether another replica leads, and this one cannot be elected before it has caught up.

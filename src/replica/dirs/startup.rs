@@ -1,10 +1,11 @@
 //! Loads the existing logs at startup: recovers them, decides which log is used if a partition has
 //! two, and resumes moves between log directories.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use parking_lot::Mutex;
 use tracing::{error, info, warn};
 
 use super::recovery_progress::RecoveryProgressLog;
@@ -27,8 +28,16 @@ impl ReplicaManager {
         let mut applied = self.applied_image.lock();
         *applied = Some(image.clone());
         let started = clock::now();
-        let log_config =
-            |name: &TopicPartition| config::partition_config(&self.options, image, &name.topic).log;
+        let configs = Mutex::new(HashMap::new());
+        let log_config = |name: &TopicPartition| {
+            let parse = || config::partition_config(&self.options, image, &name.topic).log;
+            Arc::clone(
+                configs
+                    .lock()
+                    .entry(name.topic.clone())
+                    .or_insert_with(parse),
+            )
+        };
         let progress_log = RecoveryProgressLog::new(started);
         let progress = |name: &TopicPartition, progress: RecoveryProgress| {
             *self.last_recovery.lock() = Some((name.clone(), progress));

@@ -56,9 +56,18 @@ impl FetcherAssignment {
     }
 
     pub(super) fn replace_all(&mut self, partitions: AssignedPartitions) {
-        let keys = self.partitions.keys().copied();
-        let gone: Vec<_> = keys.filter(|key| !partitions.contains_key(key)).collect();
-        gone.into_iter().for_each(|key| self.remove(key));
+        let keys: Vec<_> = self.partitions.keys().copied().collect();
+        self.replace_some(&keys, partitions);
+    }
+
+    /// Replaces the partitions with these keys, and leaves all others as they are.
+    pub(super) fn replace_some<'a>(
+        &mut self,
+        keys: impl IntoIterator<Item = &'a PartitionKey>,
+        partitions: AssignedPartitions,
+    ) {
+        let gone = keys.into_iter().filter(|key| !partitions.contains_key(key));
+        gone.for_each(|key| self.remove(*key));
         for (key, partition) in partitions {
             self.insert(key, partition);
         }

@@ -1,7 +1,7 @@
 //! Starts the tasks of replication, and assigns each partition that this node follows to a fetcher
 //! for its leader (ReplicaFetcherManager).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use tokio::sync::watch;
@@ -14,7 +14,9 @@ use super::leader_link::FetcherId;
 use crate::base::NodeId;
 use crate::client::{ControllerChannel, NodeConnector};
 use crate::metadata::image::MetadataImage;
+use crate::metadata::image::brokers::Brokers;
 use crate::os::tasks::Tasks;
+use crate::replica::changed_partitions::PartitionKey;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
 
@@ -34,6 +36,7 @@ impl ReplicaManager {
             connector,
             tasks: tasks.clone(),
             running: BTreeMap::new(),
+            basis: None,
         };
         let (this, group) = (self.clone(), tasks.clone());
         tasks.spawn("replication", async move {
@@ -55,6 +58,9 @@ struct Fetchers {
     connector: NodeConnector,
     tasks: Tasks,
     running: BTreeMap<FetcherId, watch::Sender<FetcherAssignment>>,
+    /// The brokers and `num.replica.fetchers` at the last assignment. While they stay the same, only
+    /// a change of a partition moves it to another fetcher.
+    basis: Option<(Brokers, i32)>,
 }
 
 impl Fetchers {
@@ -70,7 +76,12 @@ impl Fetchers {
     fn assign_partitions(&mut self, image: &MetadataImage) {
         let metadata_version = image.features.metadata_version();
         let listener = self.connector.listener_name();
-        let mut followed = self.followed_partitions(image);
+        let fetchers = self.manager.options.current().config.num_replica_fetchers;
+        let basis = Some((image.brokers.clone(), fetchers));
+        let changed = self.manager.background.roles.take_all();
+        let changed = (self.basis == basis).then_some(&changed);
+        self.basis = basis;
+        let mut followed = self.followed_partitions(image, fetchers, changed);
         // A fetcher without partitions stays, so that it replaces its fetch session later instead
         // of occupying another one.
         self.running.retain(|id, fetcher| {
@@ -79,7 +90,11 @@ impl Fetchers {
             if is_current {
                 fetcher.send_modify(|it| {
                     it.metadata_version = metadata_version;
-                    it.replace_all(followed.remove(&key).unwrap_or_default());
+                    let partitions = followed.remove(&key).unwrap_or_default();
+                    match changed {
+                        Some(changed) => it.replace_some(changed, partitions),
+                        None => it.replace_all(partitions),
+                    }
                 });
             }
             is_current
@@ -101,10 +116,13 @@ impl Fetchers {
         }
     }
 
-    /// The partitions to fetch, by their leader and the index of their fetcher.
+    /// The partitions to fetch, by their leader and the index of their fetcher. `among` is `None` for
+    /// all partitions of this node.
     fn followed_partitions(
         &self,
         image: &MetadataImage,
+        fetchers: i32,
+        among: Option<&HashSet<PartitionKey>>,
     ) -> BTreeMap<(NodeId, u32), AssignedPartitions> {
         let mut followed = BTreeMap::<_, AssignedPartitions>::new();
         let (node, brokers) = (self.manager.node, &image.brokers);
@@ -113,8 +131,12 @@ impl Fetchers {
         }
         let own = brokers.registration(node);
         let is_stopping = own.is_some_and(|it| it.in_controlled_shutdown);
-        let fetchers = self.manager.options.current().config.num_replica_fetchers;
-        for partition in self.manager.partitions() {
+        let present = |key: &PartitionKey| self.manager.partition(key.0, key.1);
+        let partitions = match among {
+            Some(keys) => keys.iter().filter_map(present).collect(),
+            None => self.manager.partitions(),
+        };
+        for partition in partitions {
             let state = partition.leader_and_isr();
             let has_leader = state.leader != node && brokers.registration(state.leader).is_some();
             if has_leader && (!is_stopping || state.isr.contains(&node)) {
@@ -148,4 +170,57 @@ fn fetcher_index(partition: &Partition, fetchers: i32) -> u32 {
     let [first_byte, ..] = partition.topic_id.0.0;
     let number = u32::from(first_byte) + partition.name.partition.unsigned_abs();
     number % fetchers.max(1).unsigned_abs()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::record::{Endpoint, RegisterBrokerRecord};
+    use crate::os::allocator::allocated_bytes;
+    use crate::os::disk::TempDir;
+    use crate::replica::dirs::moves_test::{ME, TestNode};
+    use crate::replica::metadata_updates_test::{apply, creation_on, deletion, topic_id};
+
+    const LEADER: NodeId = NodeId(2);
+
+    /// The test never waits, so its fetcher is never polled and opens no connection.
+    #[tokio::test]
+    async fn one_topic_is_assigned_without_a_visit_to_the_others() {
+        let dir = TempDir::in_memory();
+        let manager = Arc::new(TestNode::start_on(&[dir.path().to_owned()], None, 0).manager);
+        let endpoint = Endpoint {
+            name: "PLAINTEXT".into(),
+            host: "127.0.0.1".into(),
+            ..Endpoint::default()
+        };
+        let leader = RegisterBrokerRecord {
+            broker_id: LEADER,
+            end_points: vec![endpoint],
+            ..RegisterBrokerRecord::default()
+        };
+        let creation = |number| creation_on(number, &[LEADER, ME]);
+        apply(&manager, [leader.into()]);
+        let image = apply(&manager, (1..=1000).flat_map(creation));
+        let mut fetchers = Fetchers {
+            config: FetcherConfig::new(ME, 1, manager.options.startup_config()),
+            manager: manager.clone(),
+            connector: NodeConnector::new("PLAINTEXT", None),
+            tasks: Tasks::new(),
+            running: BTreeMap::new(),
+            basis: None,
+        };
+        fetchers.assign_partitions(&image);
+        let assignment = fetchers.running.values().next().unwrap().subscribe();
+        assert_eq!(assignment.borrow().take_changes().len(), 1000);
+        for (records, is_followed) in [(creation(0).to_vec(), true), (deletion(0).to_vec(), false)]
+        {
+            let (image, before) = (apply(&manager, records), allocated_bytes());
+            fetchers.assign_partitions(&image);
+            let bytes = allocated_bytes() - before;
+            assert!(bytes < 6000, "{bytes} bytes");
+            let changes = assignment.borrow().take_changes().into_iter();
+            let changes: Vec<_> = changes.map(|(key, it)| (key, it.is_some())).collect();
+            assert_eq!(changes, [((topic_id(0), 0), is_followed)]);
+        }
+    }
 }

@@ -1,0 +1,121 @@
+//! The creation and deletion of one topic among many.
+
+use std::sync::Arc;
+
+use super::dirs::moves_test::{ME, TestNode};
+use super::manager::ReplicaManager;
+use crate::base::{DirectoryId, NodeId, TopicId, Uuid};
+use crate::log::dirs::LogHandle;
+use crate::log::testkit::{batch, client_append};
+use crate::metadata::image::MetadataImage;
+use crate::metadata::image::changes::Changes;
+use crate::metadata::image::configs::ResourceType;
+use crate::metadata::record::{
+    ConfigRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord,
+};
+use crate::os::allocator::allocated_bytes;
+use crate::os::disk::{Disk, TempDir};
+
+pub(super) fn topic_id(number: u32) -> TopicId {
+    TopicId(Uuid((u128::from(number) << 64 | 2).to_be_bytes()))
+}
+
+/// The records of a topic with one partition and one option, whose name could collide.
+pub(super) fn creation_on(number: u32, replicas: &[NodeId]) -> [Record; 3] {
+    let (topic_id, name) = (topic_id(number), format!("topic.{number}"));
+    let topic = TopicRecord {
+        name: name.as_str().into(),
+        topic_id,
+    };
+    let option = ConfigRecord {
+        resource_type: ResourceType::Topic.code(),
+        resource_name: name,
+        name: "retention.ms".into(),
+        value: Some("5000".into()),
+    };
+    let partition = PartitionRecord {
+        topic_id,
+        partition_id: 0,
+        replicas: replicas.to_vec(),
+        isr: replicas.to_vec(),
+        leader: replicas[0],
+        directories: vec![DirectoryId::UNASSIGNED; replicas.len()],
+        ..PartitionRecord::default()
+    };
+    [topic.into(), option.into(), partition.into()]
+}
+
+fn creation(number: u32) -> [Record; 3] {
+    creation_on(number, &[ME])
+}
+
+pub(super) fn deletion(number: u32) -> [Record; 1] {
+    let topic_id = topic_id(number);
+    [RemoveTopicRecord { topic_id }.into()]
+}
+
+pub(super) fn apply(
+    manager: &ReplicaManager,
+    records: impl IntoIterator<Item = Record>,
+) -> Arc<MetadataImage> {
+    let before = manager.applied_image.lock().clone().unwrap();
+    let (mut after, mut changes) = (MetadataImage::clone(&before), Changes::default());
+    for record in records {
+        after.replay_and_track(&record, &mut changes).unwrap();
+    }
+    let after = Arc::new(after);
+    manager.apply_metadata_changes(&after, &changes);
+    after
+}
+
+/// Each copy of a map, list of partitions and text of a checkpoint shows in the allocated bytes.
+#[test]
+fn a_topic_comes_and_goes_at_the_same_cost_among_few_and_many() {
+    let cost_among = |others: u32| {
+        let dir = TempDir::in_memory();
+        let paths = [dir.path().join("a"), dir.path().join("b")];
+        let node = TestNode::start_on(&paths, None, 0);
+        apply(&node.manager, (1..=others).flat_map(creation));
+        let dirs = node.manager.dirs();
+        let in_first = |it: &&(_, LogHandle)| it.1.dir.path() == paths[0];
+        let in_first = dirs.logs().iter().filter(in_first).count();
+        assert!(in_first.abs_diff(dirs.logs().len() / 2) <= 16, "{in_first}");
+        let cost = |_| {
+            let before = allocated_bytes();
+            apply(&node.manager, creation(0));
+            assert!(node.manager.partition(topic_id(0), 0).is_some());
+            apply(&node.manager, deletion(0));
+            assert!(node.manager.partition(topic_id(0), 0).is_none());
+            allocated_bytes() - before
+        };
+        // A table may grow in one of the rounds.
+        (0..3).map(cost).min().unwrap()
+    };
+    let (few, many) = (cost_among(100), cost_among(3000));
+    assert!(many <= few + (16 << 10), "{few} and {many} bytes");
+}
+
+#[test]
+fn the_offsets_of_a_deleted_topic_leave_each_checkpoint_that_has_them() {
+    let dir = TempDir::in_memory();
+    let node = TestNode::start_on(&[dir.path().to_owned()], None, 0);
+    apply(&node.manager, (1..=2).flat_map(creation));
+    let partition = node.manager.partition(topic_id(1), 0).unwrap();
+    partition.with_log(|log| {
+        log.append(&batch(3, 10), client_append(0)).unwrap();
+        log.advance_log_start_offset(1).unwrap();
+    });
+    partition.flush_now().unwrap();
+    assert!(node.manager.dirs().checkpoint().is_empty());
+    assert!(node.manager.checkpoint_high_watermarks().is_empty());
+    let files_with_topic = || {
+        let names = ["recovery-point", "log-start", "replication"].into_iter();
+        let read = |name| Disk.read(&dir.path().join(format!("{name}-offset-checkpoint")));
+        let texts = names.map(|name| String::from_utf8(read(name).unwrap()).unwrap());
+        texts.filter(|text| text.contains("topic.1 ")).count()
+    };
+    apply(&node.manager, deletion(2));
+    assert_eq!(files_with_topic(), 3);
+    apply(&node.manager, deletion(1));
+    assert_eq!(files_with_topic(), 0);
+}
