@@ -1,25 +1,23 @@
-//! Draws the results as SVG charts.
+//! Draws the results as an SVG chart.
 
 use std::fmt::Write as _;
 
 use super::contestant::ContestantKind;
 use super::report::{CellReport, rounded};
 
-const LABELS: f64 = 330.0;
+const LABELS: f64 = 300.0;
 const PLOT: f64 = 520.0;
-const ROW: f64 = 26.0;
+const ROW: f64 = 20.0;
 const TOP: f64 = 66.0;
 const FONT: &str = "font-family=\"sans-serif\" font-size=\"12\"";
 
-fn colour_of(kind: ContestantKind) -> &'static str {
-    match kind {
-        ContestantKind::Barnabas => "#0b6e4f",
-        ContestantKind::Earlier => "#74c69d",
-        ContestantKind::KafkaTuned => "#c1121f",
-        ContestantKind::Kafka => "#f4a261",
-        ContestantKind::Control => "#6c757d",
-    }
-}
+/// The contestants of the chart with their colours. Later dots cover earlier ones.
+const DOTS: [(ContestantKind, &str); 4] = [
+    (ContestantKind::KafkaTuned, "#c1121f"),
+    (ContestantKind::Control, "#6c757d"),
+    (ContestantKind::Earlier, "#f4a261"),
+    (ContestantKind::Barnabas, "#0b6e4f"),
+];
 
 struct Axis {
     low: f64,
@@ -60,26 +58,23 @@ impl Axis {
     }
 }
 
-/// Draws every figure for which less is better, relative to the tuned Apache Kafka.
+/// Draws the first figure of each cell relative to the tuned Apache Kafka, if less is better.
 pub fn cost_chart(reports: &[CellReport<'_>]) -> String {
     let mut rows = Vec::new();
-    for sheet in reports {
-        for figure in sheet.cell.figures {
-            let Some(kafka) = sheet.figure(ContestantKind::KafkaTuned, figure.key) else {
-                continue;
-            };
-            if figure.unit.contains("more is better") || kafka.median <= 0.0 {
-                continue;
-            }
-            let dots: Vec<(ContestantKind, f64)> = ContestantKind::ALL
-                .into_iter()
-                .filter_map(|kind| {
-                    let value = sheet.figure(kind, figure.key)?.median;
-                    Some((kind, value / kafka.median))
-                })
-                .collect();
-            rows.push((format!("{}: {}", sheet.cell.name, figure.title), dots));
-        }
+    for report in reports {
+        let figure = &report.cell.figures[0];
+        let kafka = report.figure(ContestantKind::KafkaTuned, figure.key);
+        let Some(kafka) = kafka.filter(|kafka| kafka.median > 0.0 && !figure.is_rate()) else {
+            continue;
+        };
+        let dots = DOTS.into_iter().filter_map(|(kind, colour)| {
+            Some((
+                colour,
+                report.figure(kind, figure.key)?.median / kafka.median,
+            ))
+        });
+        let label = format!("{}: {}", report.cell.name, figure.title);
+        rows.push((label, dots.collect::<Vec<_>>()));
     }
     let values = rows
         .iter()
@@ -87,7 +82,7 @@ pub fn cost_chart(reports: &[CellReport<'_>]) -> String {
     let axis = Axis::for_values(values, PLOT);
     let bottom = TOP + ROW * rows.len() as f64;
     let mut body =
-        title_and_legend("Cost in relation to Apache Kafka tuned (1 = the same, left is cheaper)");
+        title_and_legend("Cost in relation to Apache Kafka (1 = the same, left is cheaper)");
     for tick in axis.ticks() {
         let x = LABELS + axis.position_of(tick);
         draw_vertical_line(&mut body, x, bottom, tick == 1.0);
@@ -96,75 +91,17 @@ pub fn cost_chart(reports: &[CellReport<'_>]) -> String {
     for (at, (label, dots)) in rows.iter().enumerate() {
         let y = TOP + ROW * (at as f64 + 0.5);
         draw_text(&mut body, LABELS - 12.0, y + 4.0, "end", label);
-        for (kind, value) in dots {
+        for (colour, value) in dots {
             draw_dot(
                 &mut body,
                 LABELS + axis.position_of(*value),
                 y,
-                *kind,
+                colour,
                 &rounded(*value),
             );
         }
     }
     svg_document(&body, bottom + 34.0)
-}
-
-/// Draws the latency percentiles of the cell `latency-16k`.
-pub fn latency_chart(reports: &[CellReport<'_>]) -> String {
-    const QUANTILES: [(&str, &str); 5] = [
-        ("p50", "p50"),
-        ("p90", "p90"),
-        ("p99", "p99"),
-        ("p999", "p99.9"),
-        ("max", "max"),
-    ];
-    const HEIGHT: f64 = 260.0;
-    let mut body = title_and_legend(
-        "Produce 16 KiB, acks=1, 5,000 a second: microseconds from the intended time",
-    );
-    let sheet = reports
-        .iter()
-        .find(|sheet| sheet.cell.name == "latency-16k");
-    let lines: Vec<(ContestantKind, Vec<f64>)> = ContestantKind::ALL
-        .into_iter()
-        .filter_map(|kind| {
-            let values = QUANTILES
-                .iter()
-                .map(|(key, _)| Some(sheet?.figure(kind, key)?.median));
-            Some((kind, values.collect::<Option<_>>()?))
-        })
-        .collect();
-    let axis = Axis::for_values(lines.iter().flat_map(|(_, values)| values.clone()), HEIGHT);
-    let x_of = |at: usize| 90.0 + 160.0 * at as f64;
-    let y_of = |value: f64| TOP + HEIGHT - axis.position_of(value);
-    for tick in axis.ticks().into_iter().chain([axis.high]) {
-        let y = y_of(tick);
-        let _ = writeln!(
-            body,
-            "<line x1=\"70\" y1=\"{y:.1}\" x2=\"850\" y2=\"{y:.1}\" stroke=\"#ddd\"/>"
-        );
-        draw_text(&mut body, 62.0, y + 4.0, "end", &tick_label(tick));
-    }
-    for (at, (_, name)) in QUANTILES.iter().enumerate() {
-        draw_text(&mut body, x_of(at), TOP + HEIGHT + 20.0, "middle", name);
-    }
-    for (kind, values) in &lines {
-        let points: Vec<String> = values
-            .iter()
-            .enumerate()
-            .map(|(at, value)| format!("{:.1},{:.1}", x_of(at), y_of(*value)))
-            .collect();
-        let _ = writeln!(
-            body,
-            "<polyline points=\"{}\" fill=\"none\" stroke=\"{}\" stroke-width=\"2\"/>",
-            points.join(" "),
-            colour_of(*kind)
-        );
-        for (at, value) in values.iter().enumerate() {
-            draw_dot(&mut body, x_of(at), y_of(*value), *kind, &rounded(*value));
-        }
-    }
-    svg_document(&body, TOP + HEIGHT + 36.0)
 }
 
 fn tick_label(tick: f64) -> String {
@@ -183,8 +120,8 @@ fn title_and_legend(title: &str) -> String {
         "<text x=\"16\" y=\"24\" font-family=\"sans-serif\" font-size=\"15\" font-weight=\"bold\">{title}</text>"
     );
     let mut x = 24.0;
-    for kind in ContestantKind::ALL {
-        draw_dot(&mut body, x, 44.0, kind, kind.title());
+    for (kind, colour) in DOTS.into_iter().rev() {
+        draw_dot(&mut body, x, 44.0, colour, kind.title());
         draw_text(&mut body, x + 10.0, 48.0, "start", kind.title());
         x += 160.0;
     }
@@ -206,11 +143,10 @@ fn draw_vertical_line(body: &mut String, x: f64, bottom: f64, strong: bool) {
     );
 }
 
-fn draw_dot(body: &mut String, x: f64, y: f64, kind: ContestantKind, title: &str) {
+fn draw_dot(body: &mut String, x: f64, y: f64, colour: &str, title: &str) {
     let _ = writeln!(
         body,
-        "<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"5\" fill=\"{}\" fill-opacity=\"0.85\"><title>{title}</title></circle>",
-        colour_of(kind)
+        "<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"5\" fill=\"{colour}\" fill-opacity=\"0.85\"><title>{title}</title></circle>"
     );
 }
 
@@ -246,6 +182,5 @@ mod tests {
     #[test]
     fn a_chart_without_samples_is_valid_svg() {
         assert!(cost_chart(&[]).ends_with("</svg>\n"));
-        assert!(latency_chart(&[]).starts_with("<svg"));
     }
 }

@@ -1,4 +1,4 @@
-//! The brokers that the benchmark compares. All are started before the first sample and suspended
+//! The brokers that the benchmark compares. Each is started before its first sample and suspended
 //! with SIGSTOP while another is measured: a restarted Java virtual machine would have to compile
 //! its code again.
 
@@ -15,6 +15,7 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use nix::sys::signal::Signal;
 use rustls::ClientConfig;
 
+use super::measure::wait_until_quiet;
 use crate::broker::{
     BrokerKind, CLUSTER_ID, free_port, listener_properties, without_kafka_variables,
 };
@@ -40,6 +41,8 @@ const FEW: usize = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum ContestantKind {
     Barnabas,
+    /// Barnabas as `cargo build --release` builds it.
+    Release,
     /// Another build of Barnabas, to measure what a change costs.
     Earlier,
     /// Apache Kafka with threads, socket buffers and heap for a machine with two cores.
@@ -50,8 +53,9 @@ pub enum ContestantKind {
 }
 
 impl ContestantKind {
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Barnabas,
+        Self::Release,
         Self::Earlier,
         Self::KafkaTuned,
         Self::Kafka,
@@ -61,6 +65,7 @@ impl ContestantKind {
     pub fn name(self) -> &'static str {
         match self {
             Self::Barnabas => "barnabas",
+            Self::Release => "release",
             Self::Earlier => "earlier",
             Self::KafkaTuned => "kafka-tuned",
             Self::Kafka => "kafka",
@@ -71,9 +76,10 @@ impl ContestantKind {
     pub fn title(self) -> &'static str {
         match self {
             Self::Barnabas => "Barnabas",
-            Self::Earlier => "Barnabas, earlier build",
-            Self::KafkaTuned => "Kafka, tuned",
-            Self::Kafka => "Kafka, as shipped",
+            Self::Release => "--release",
+            Self::Earlier => "earlier",
+            Self::KafkaTuned => "Kafka",
+            Self::Kafka => "Kafka as shipped",
             Self::Control => "control",
         }
     }
@@ -89,7 +95,7 @@ impl ContestantKind {
     fn broker_settings(self) -> &'static [(&'static str, &'static str)] {
         match self {
             Self::Control => &[],
-            Self::Barnabas | Self::Earlier => BOTH,
+            Self::Barnabas | Self::Release | Self::Earlier => BOTH,
             Self::KafkaTuned => TUNED,
             Self::Kafka => SHIPPED,
         }
@@ -108,7 +114,7 @@ impl ContestantKind {
                 "-Djava.awt.headless=true",
             ],
             // The options that kafka-server-start.sh and kafka-run-class.sh set.
-            Self::Kafka | Self::Barnabas | Self::Earlier | Self::Control => &[
+            Self::Kafka | Self::Barnabas | Self::Release | Self::Earlier | Self::Control => &[
                 "-Xmx1G",
                 "-Xms1G",
                 "-server",
@@ -172,10 +178,24 @@ const TUNED: &[(&str, &str)] = &[
 pub struct Programs {
     /// The Barnabas binary under test.
     pub barnabas: PathBuf,
+    /// The same source, built with `cargo build --release`.
+    pub release: Option<PathBuf>,
     /// The binary to compare it with.
     pub earlier: Option<PathBuf>,
     /// This program, which also runs the control broker.
     pub bench: PathBuf,
+}
+
+impl Programs {
+    /// Returns the binary of a contestant that is a build of Barnabas, if it was given.
+    pub fn build_of(&self, kind: ContestantKind) -> Option<&Path> {
+        match kind {
+            ContestantKind::Barnabas => Some(&self.barnabas),
+            ContestantKind::Release => self.release.as_deref(),
+            ContestantKind::Earlier => self.earlier.as_deref(),
+            ContestantKind::KafkaTuned | ContestantKind::Kafka | ContestantKind::Control => None,
+        }
+    }
 }
 
 fn start_command(binary: &Path, config: &str) -> Command {
@@ -232,10 +252,7 @@ impl Contestant {
         for id in cluster.ids() {
             let node = cluster.node_mut(id);
             node.java_options = Some(self.kind.java_options());
-            node.binary = match self.kind {
-                ContestantKind::Earlier => self.programs.earlier.clone(),
-                _ => Some(self.programs.barnabas.clone()),
-            };
+            node.binary = self.programs.build_of(self.kind).map(Path::to_owned);
         }
         cluster
     }
@@ -292,10 +309,9 @@ impl Contestant {
     pub fn launch(&mut self) -> io::Result<Instant> {
         let config = self.write_config()?;
         let mut command = match self.kind {
-            ContestantKind::Barnabas => start_command(&self.programs.barnabas, &config),
-            ContestantKind::Earlier => {
-                let earlier = self.programs.earlier.as_ref();
-                start_command(earlier.expect("--earlier names the binary"), &config)
+            ContestantKind::Barnabas | ContestantKind::Release | ContestantKind::Earlier => {
+                let binary = self.programs.build_of(self.kind);
+                start_command(binary.expect("an option names the binary"), &config)
             }
             ContestantKind::Control => {
                 let mut command = Command::new(&self.programs.bench);
@@ -326,7 +342,13 @@ impl Contestant {
         Ok(())
     }
 
-    fn data(&self) -> PathBuf {
+    /// Creates a directory that is removed only at the end of the run.
+    pub fn new_directory_for_leftovers(&self) -> io::Result<PathBuf> {
+        let of_run = self.directory.parent().expect("`new` has joined a name");
+        Ok(tempfile::tempdir_in(of_run)?.keep())
+    }
+
+    pub fn data(&self) -> PathBuf {
         self.directory.join("data")
     }
 
@@ -372,6 +394,10 @@ impl Contestant {
 
     pub fn process(&self) -> &RunningProgram {
         self.process.as_ref().expect("it was started")
+    }
+
+    pub fn is_alive(&self) -> bool {
+        self.process.as_ref().is_some_and(|it| it.exit().is_none())
     }
 
     pub fn pid(&self) -> i32 {
@@ -440,11 +466,16 @@ impl Contestant {
         }
     }
 
-    /// Returns a topic with `batches` copies of a batch, which the first call creates.
-    pub fn filled_topic(&mut self, batch: &Batch, batches: u64) -> io::Result<TopicIdPartition> {
+    /// Returns the name and the partition of a topic with `batches` copies of a batch, which the
+    /// first call creates.
+    pub fn filled_topic(
+        &mut self,
+        batch: &Batch,
+        batches: u64,
+    ) -> io::Result<(String, TopicIdPartition)> {
         let name = format!("full-{}-{batches}", batch.bytes.len());
-        if let Some(target) = self.topics.get(&name) {
-            return Ok(*target);
+        if let Some(&target) = self.topics.get(&name) {
+            return Ok((name, target));
         }
         let topic = Connection::open_to_port(self.port).create_topic(&name, 1);
         let target = TopicIdPartition {
@@ -454,10 +485,11 @@ impl Contestant {
         let load = ProduceLoad::new(self.port, vec![target], batch.clone());
         self.wait_for_leader(&load)?;
         produce::run(&load.with_requests(batches - 1, 4))?;
-        self.topics.insert(name, target);
-        Ok(target)
+        self.topics.insert(name.clone(), target);
+        Ok((name, target))
     }
 
+    /// Also waits for the removal of the files, whose CPU time would count for the next sample.
     pub fn delete_topic(&self, name: &str) -> io::Result<()> {
         let topic = DeleteTopicState::default().with_name(Some(topic_name(name)));
         let request = DeleteTopicsRequest::default()
@@ -465,7 +497,7 @@ impl Contestant {
             .with_timeout_ms(30_000);
         let response = Connection::open_to_port(self.port).call(6, &request);
         match response.responses[0].error_code {
-            0 => Ok(()),
+            0 => wait_until_quiet(&[self.pid()], Duration::from_secs(2)),
             code => Err(invalid(format!("error code {code} for DeleteTopics"))),
         }
     }

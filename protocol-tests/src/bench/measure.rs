@@ -14,6 +14,7 @@ use nix::unistd::{Pid, gettid};
 
 use crate::load::invalid;
 use crate::process::RunningProgram;
+use crate::wait::pause;
 
 /// Returns the CPU time of a process, including its ended threads (clock_getcpuclockid).
 pub fn cpu_time(pid: i32) -> io::Result<Duration> {
@@ -33,6 +34,33 @@ pub fn compiler_cpu_time(pid: i32) -> io::Result<Duration> {
         }
     }
     Ok(Duration::from_nanos(nanos))
+}
+
+/// Returns the CPU time of processes without that of Java's compilers, which fades with time.
+pub fn working_cpu_time(pids: &[i32]) -> io::Result<Duration> {
+    let of_process = |pid: &i32| {
+        let compiler = compiler_cpu_time(*pid)?;
+        Ok(cpu_time(*pid)?.saturating_sub(compiler))
+    };
+    pids.iter().map(of_process).sum()
+}
+
+/// Waits until processes use less than a twentieth of a core, but no longer than `limit`.
+pub fn wait_until_quiet(pids: &[i32], limit: Duration) -> io::Result<()> {
+    /// Longer than the delay with which contestants remove deleted files.
+    const WINDOW: Duration = Duration::from_millis(120);
+    let end = Instant::now() + limit;
+    loop {
+        let before = working_cpu_time(pids)?;
+        pause(WINDOW);
+        if working_cpu_time(pids)? < before + WINDOW / 20 || Instant::now() > end {
+            return Ok(());
+        }
+    }
+}
+
+pub fn open_file_count(pid: i32) -> io::Result<usize> {
+    Ok(fs::read_dir(format!("/proc/{pid}/fd"))?.count())
 }
 
 /// Returns the bytes that a process has read from files and sockets, whether cached or not.
@@ -95,7 +123,7 @@ impl ProcessorTicks {
 }
 
 /// The share of the machine that other work used during a sample.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct MachineNoise {
     /// The fraction of time that the hypervisor took (steal).
     pub steal: f64,
@@ -162,9 +190,14 @@ impl RealTimePriority {
 
 impl Drop for RealTimePriority {
     fn drop(&mut self) {
-        schedule_this_thread("--other", "0");
+        use_normal_priority();
         schedule_process(self.pid, "--other", "0");
     }
+}
+
+/// Takes a real-time priority from the current thread.
+pub fn use_normal_priority() {
+    schedule_this_thread("--other", "0");
 }
 
 fn schedule_process(pid: i32, policy: &str, priority: &str) -> bool {

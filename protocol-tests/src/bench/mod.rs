@@ -11,3 +11,4 @@ pub mod measure;
 pub mod report;
 pub mod rounds;
 pub mod statistics;
+pub mod warm_up;

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use super::cells::{self, Cell, Figure};
+use super::cells::{self, Cell, Figure, Goal, RELEASE_RATIO_MAX};
 use super::contestant::ContestantKind;
 use super::rounds::StoredSample;
 use super::statistics::{Estimate, median};
+use super::warm_up::COMPILER_PERCENT;
 
 /// The maximum fraction of time that the hypervisor may take in a round that counts.
 const STEAL_MAX: f64 = 0.05;
@@ -14,15 +15,24 @@ const STEAL_MAX: f64 = 0.05;
 const OTHERS_MAX: f64 = 0.25;
 /// The maximum deviation of the control broker from its median in a round that counts.
 const CONTROL_OFF_MAX: f64 = 0.25;
-/// The minimum number of counted rounds for a verdict.
-const ROUNDS_MIN: usize = 3;
 
-/// The samples of a cell: those of calm rounds, or of all rounds if too few were calm.
+/// The name of the chart, beside the page that shows it.
+pub const CHART_FILE: &str = "benchmarks.svg";
+
+/// The lines of a page between which the results stand.
+const BEGIN: &str = "<!-- results of scripts/bench publish: begin -->\n";
+const END: &str = "<!-- results of scripts/bench publish: end -->";
+
+/// The samples of a round, by the name of the contestant.
+type Round<'a> = BTreeMap<&'a str, &'a StoredSample>;
+
+/// The samples of a cell.
 pub struct CellReport<'a> {
     pub cell: &'static Cell,
-    rounds: Vec<BTreeMap<&'a str, &'a StoredSample>>,
-    pub calm: usize,
-    pub noisy: usize,
+    rounds: Vec<Round<'a>>,
+    /// The rounds that count: the calm ones if they are the majority, otherwise all.
+    counted: Vec<Round<'a>>,
+    is_noisy: bool,
 }
 
 impl<'a> CellReport<'a> {
@@ -36,92 +46,122 @@ impl<'a> CellReport<'a> {
     }
 
     fn for_cell(cell: &'static Cell, samples: &'a [StoredSample]) -> Self {
-        let mut rounds = BTreeMap::<(u64, u64), BTreeMap<&str, &StoredSample>>::new();
+        let mut rounds = BTreeMap::<(u64, u64), Round<'_>>::new();
         for sample in samples.iter().filter(|sample| sample.cell == cell.name) {
             let round = rounds.entry((sample.run, sample.round)).or_default();
             round.insert(&sample.contestant, sample);
         }
         let rounds: Vec<_> = rounds.into_values().collect();
         let control = control_median(cell, &rounds);
-        let (calm, noisy): (Vec<_>, Vec<_>) = rounds
-            .into_iter()
-            .partition(|round| is_calm(cell, round, control));
-        let mut sheet = Self {
+        let mut calm = rounds.clone();
+        calm.retain(|round| is_calm(cell, round, control));
+        let is_noisy = 2 * calm.len() <= rounds.len();
+        Self {
             cell,
-            calm: calm.len(),
-            noisy: noisy.len(),
-            rounds: calm,
-        };
-        if !sheet.has_enough_rounds() {
-            sheet.rounds.extend(noisy);
+            counted: if is_noisy { rounds.clone() } else { calm },
+            rounds,
+            is_noisy,
         }
-        sheet
     }
 
+    /// Returns a figure of a contestant. The only round of a contestant counts even if it is noisy.
     pub fn figure(&self, kind: ContestantKind, key: &str) -> Option<Estimate> {
-        let figures = self
-            .rounds
-            .iter()
-            .filter_map(|round| figure_value(round, kind, key));
-        Estimate::from_samples(&figures.collect::<Vec<_>>())
+        [&self.counted, &self.rounds].iter().find_map(|rounds| {
+            let values = rounds.iter().filter_map(|it| figure_value(it, kind, key));
+            Estimate::from_samples(&values.collect::<Vec<_>>())
+        })
     }
 
-    /// Returns the ratio of Barnabas to another contestant, computed within each round.
-    pub fn ratio(&self, other: ContestantKind, key: &str) -> Option<Estimate> {
-        let ratios = self.rounds.iter().filter_map(|round| {
-            let ours = figure_value(round, ContestantKind::Barnabas, key)?;
-            let theirs = figure_value(round, other, key)?;
-            (theirs > 0.0).then_some(ours / theirs)
+    /// Returns the ratio of two contestants within each round. In a round without the second one,
+    /// its median takes its place.
+    fn ratio(&self, kind: ContestantKind, other: ContestantKind, key: &str) -> Option<Estimate> {
+        let usual = self.figure(other, key)?.median;
+        let ratios = self.counted.iter().filter_map(|round| {
+            let divisor = figure_value(round, other, key).unwrap_or(usual);
+            let value = figure_value(round, kind, key)?;
+            (divisor > 0.0).then_some(value / divisor)
         });
         Estimate::from_samples(&ratios.collect::<Vec<_>>())
     }
 
-    /// Returns whether there are enough calm rounds for a verdict; exact counts need only one.
-    fn has_enough_rounds(&self) -> bool {
-        self.cell.is_unaffected_by_noise || (self.calm >= ROUNDS_MIN && self.calm >= self.noisy)
+    fn samples_of(&self, kind: ContestantKind) -> impl Iterator<Item = &StoredSample> {
+        let rounds = self.rounds.iter();
+        rounds.filter_map(move |round| round.get(kind.name()).copied())
     }
 
-    /// Returns the text of each goal of a figure, and whether the goal is met.
-    fn check_goals(&self, figure: &Figure) -> Vec<(String, bool)> {
-        let goal = figure.goal;
-        let ours = self.figure(ContestantKind::Barnabas, figure.key);
-        let to = |kind| self.ratio(kind, figure.key);
-        let mut verdicts = Vec::new();
-        let mut add = |words: String, value: Option<f64>, most: f64| {
-            if let Some(value) = value {
-                verdicts.push((words, value <= most));
+    /// The median of a figure, or why there is none.
+    fn value_text(&self, kind: ContestantKind, key: &str) -> String {
+        let has_failed = self.samples_of(kind).any(|it| it.figures.is_empty());
+        match (self.figure(kind, key), has_failed) {
+            (Some(value), false) => rounded(value.median),
+            (Some(value), true) => format!("{}, then **failed**", rounded(value.median)),
+            (None, true) => "**failed**".to_owned(),
+            (None, false) => String::new(),
+        }
+    }
+
+    fn goal_text(&self, figure: &Figure) -> String {
+        let (barnabas, key) = (ContestantKind::Barnabas, figure.key);
+        match figure.goal {
+            None => String::new(),
+            Some(Goal::AtMost(most)) => {
+                format!("≤ {most}: {}", verdict(self.figure(barnabas, key), most))
             }
-        };
-        if let Some(most) = goal.max_control_ratio {
-            let ratio = to(ContestantKind::Control).map(|ratio| ratio.median);
-            add(format!("≤ {most} × control"), ratio, most);
+            Some(Goal::TimesControl(most)) => {
+                let ratio = self.ratio(barnabas, ContestantKind::Control, key);
+                format!("≤ {most} × control: {}", verdict(ratio, most))
+            }
         }
-        if let Some(most) = goal.max_tuned_ratio {
-            let ratio = to(ContestantKind::KafkaTuned).map(|ratio| ratio.median);
-            add(format!("≤ {most} × tuned"), ratio, most);
+    }
+
+    fn release_text(&self, key: &str) -> String {
+        match self.ratio(ContestantKind::Release, ContestantKind::Barnabas, key) {
+            Some(ratio) => {
+                let verdict = verdict(Some(ratio), RELEASE_RATIO_MAX);
+                format!("{}: {verdict}", rounded(ratio.median))
+            }
+            None => self.value_text(ContestantKind::Release, key),
         }
-        if let Some(most) = goal.max_value {
-            let value = ours.map(|ours| ours.median);
-            add(format!("≤ {most} {}", figure.unit), value, most);
+    }
+
+    fn title_text(&self) -> String {
+        let mut samples = self.rounds.iter().flat_map(BTreeMap::values);
+        let lacks_priority = self.cell.real_time && samples.all(|it| !it.real_time);
+        let mut text = format!("`{}`: {}", self.cell.name, self.cell.title);
+        for (applies, remark) in [
+            (self.is_noisy, "noisy"),
+            (lacks_priority, "normal priority"),
+        ] {
+            if applies {
+                let _ = write!(text, " (*{remark}*)");
+            }
         }
-        if goal.not_below_tuned
-            && let Some(ratio) = to(ContestantKind::KafkaTuned)
-        {
-            verdicts.push(("≥ 1 × tuned".to_owned(), ratio.high >= 1.0));
-        }
-        verdicts
+        text
     }
 }
 
-fn figure_value(
-    round: &BTreeMap<&str, &StoredSample>,
-    kind: ContestantKind,
-    key: &str,
-) -> Option<f64> {
+/// Says whether the median is within a limit, and adds the interval if that contains the limit.
+fn verdict(value: Option<Estimate>, most: f64) -> String {
+    let Some(value) = value else {
+        return "not measured".to_owned();
+    };
+    let word = if value.median <= most {
+        "met"
+    } else {
+        "**missed**"
+    };
+    if (value.low..value.high).contains(&most) {
+        format!("{word} ({}–{})", rounded(value.low), rounded(value.high))
+    } else {
+        word.to_owned()
+    }
+}
+
+fn figure_value(round: &Round<'_>, kind: ContestantKind, key: &str) -> Option<f64> {
     round.get(kind.name())?.figures.get(key).copied()
 }
 
-fn control_median(cell: &Cell, rounds: &[BTreeMap<&str, &StoredSample>]) -> Option<f64> {
+fn control_median(cell: &Cell, rounds: &[Round<'_>]) -> Option<f64> {
     let key = cell.figures.first()?.key;
     let values: Vec<f64> = rounds
         .iter()
@@ -130,7 +170,7 @@ fn control_median(cell: &Cell, rounds: &[BTreeMap<&str, &StoredSample>]) -> Opti
     (!values.is_empty()).then(|| median(values))
 }
 
-fn is_calm(cell: &Cell, round: &BTreeMap<&str, &StoredSample>, control: Option<f64>) -> bool {
+fn is_calm(cell: &Cell, round: &Round<'_>, control: Option<f64>) -> bool {
     if cell.is_unaffected_by_noise {
         return true;
     }
@@ -149,151 +189,103 @@ fn is_calm(cell: &Cell, round: &BTreeMap<&str, &StoredSample>, control: Option<f
     quiet && steady
 }
 
-/// Returns the page with all results. `notes` has a Markdown section for each cell name.
-pub fn markdown_page(samples: &[StoredSample], machine: &str, notes: &str) -> String {
-    let sheets = CellReport::for_all_cells(samples);
-    let notes = sections(notes);
-    let mut markdown_page = String::new();
-    markdown_page += notes.get("").map_or("", |words| words);
-    markdown_page += "\n\n## The table\n\n";
-    markdown_page += &results_table(&sheets);
-    markdown_page += &earlier_build_table(&sheets);
-    markdown_page += "\n`×` is the median of ratios within rounds, with its 90 % interval (bootstrap). A round is \
-             not counted when the hypervisor kept more than 5 % of the time, others had more than a \
-             quarter of the machine (unless they are the load), or the control broker was more than a quarter \
-             off its own median, unless noise changes nothing; with fewer than three rounds left, or more left out than counted, there is no \
-             verdict and the row is of all rounds.\n\n\
-             ![cost in relation to Kafka](cost.svg)\n\n![latency](latency.svg)\n\n## What bounds each cell\n";
-    for sheet in &sheets {
-        let cell = sheet.cell;
-        let words = notes.get(cell.name).map_or("", |words| words);
-        let _ = write!(
-            markdown_page,
-            "\n### {}\n\n{}",
-            cell.title,
-            rounds_summary(sheet)
-        );
-        if !words.is_empty() {
-            let _ = write!(markdown_page, "\n\n{words}");
-        }
-        markdown_page.push('\n');
-    }
-    let _ = write!(
-        markdown_page,
-        "\n## The machine\n\n```\n{}\n```\n",
-        machine.trim()
-    );
-    markdown_page
-}
-
-fn rounds_summary(report: &CellReport<'_>) -> String {
-    let real_time = report
-        .rounds
-        .iter()
-        .flat_map(BTreeMap::values)
-        .all(|sample| sample.real_time);
-    let priority = match (report.cell.real_time, real_time) {
-        (true, true) => ", broker and generator at a real-time priority",
-        (true, false) => ", at normal priority: another was not allowed",
-        (false, _) => "",
-    };
+/// Returns the results in Markdown: the description of the run, the table and the chart.
+pub fn results(reports: &[CellReport<'_>], description: &str) -> String {
     format!(
-        "`{}`: {} calm rounds, {} noisy ones{}{priority}.",
-        report.cell.name,
-        report.calm,
-        report.noisy,
-        if report.has_enough_rounds() {
-            ""
-        } else {
-            "; too few to judge by, so that the table shows all of them"
-        }
+        "{}\n\n{}\n![Barnabas in relation to Apache Kafka]({CHART_FILE})\n",
+        description.trim(),
+        table(reports)
     )
 }
 
-fn results_table(reports: &[CellReport<'_>]) -> String {
-    let mut table = String::from(
-        "| cell | figure | Barnabas | Kafka, tuned | Kafka, as shipped | control | × control | × Kafka tuned | goal |\n\
-         |---|---|---|---|---|---|---|---|---|\n",
-    );
-    for sheet in reports {
-        for figure in sheet.cell.figures {
-            let Some(ours) = sheet.figure(ContestantKind::Barnabas, figure.key) else {
-                continue;
-            };
-            let of = |kind| match sheet.figure(kind, figure.key) {
-                Some(estimate) => rounded(estimate.median),
-                None => "–".to_owned(),
-            };
-            let to = |kind| match sheet.ratio(kind, figure.key) {
-                Some(ratio) => format_interval(&ratio),
-                None => "–".to_owned(),
-            };
-            let title = match figure.title {
-                "" => figure.unit.to_owned(),
-                title => format!("{title}, {}", figure.unit),
-            };
-            let _ = writeln!(
-                table,
-                "| {} | {title} | **{}** | {} | {} | {} | {} | {} | {} |",
-                sheet.cell.title,
-                rounded(ours.median),
-                of(ContestantKind::KafkaTuned),
-                of(ContestantKind::Kafka),
-                of(ContestantKind::Control),
-                to(ContestantKind::Control),
-                to(ContestantKind::KafkaTuned),
-                goals_summary(sheet, figure)
-            );
-        }
-    }
-    table
+/// Returns a page with other results between its markers; nothing if it lacks them.
+pub fn replace_results(page: &str, results: &str) -> Option<String> {
+    let (before, rest) = page.split_once(BEGIN)?;
+    let (_, after) = rest.split_once(END)?;
+    Some(format!("{before}{BEGIN}\n{results}\n{END}{after}"))
 }
 
-/// The comparison with an earlier build; empty if none took part.
-fn earlier_build_table(reports: &[CellReport<'_>]) -> String {
-    let mut rows = String::new();
-    for report in reports {
-        for figure in report.cell.figures {
-            let figures = [ContestantKind::Barnabas, ContestantKind::Earlier]
-                .map(|kind| report.figure(kind, figure.key));
-            let ratio = report.ratio(ContestantKind::Earlier, figure.key);
-            if let ([Some(now), Some(earlier)], Some(ratio)) = (figures, ratio) {
-                let _ = writeln!(
-                    rows,
-                    "| {} | {} {} | {} | {} | {} |",
-                    report.cell.title,
-                    figure.title,
-                    figure.unit,
-                    rounded(now.median),
-                    rounded(earlier.median),
-                    format_interval(&ratio)
-                );
-            }
+/// A column of the table.
+#[derive(Clone, Copy)]
+enum Column {
+    Cell,
+    Figure,
+    Value(ContestantKind),
+    /// The figure of Barnabas divided by that of a contestant.
+    Ratio(ContestantKind),
+    Goal,
+    Release,
+    /// The share of the compiler in the CPU time of Apache Kafka.
+    Compiler,
+}
+
+const COLUMNS: [Column; 13] = [
+    Column::Cell,
+    Column::Figure,
+    Column::Value(ContestantKind::Barnabas),
+    Column::Value(ContestantKind::Earlier),
+    Column::Value(ContestantKind::KafkaTuned),
+    Column::Value(ContestantKind::Kafka),
+    Column::Value(ContestantKind::Control),
+    Column::Ratio(ContestantKind::Earlier),
+    Column::Ratio(ContestantKind::KafkaTuned),
+    Column::Ratio(ContestantKind::Control),
+    Column::Goal,
+    Column::Release,
+    Column::Compiler,
+];
+
+impl Column {
+    fn heading(self) -> String {
+        match self {
+            Self::Cell => "cell".to_owned(),
+            Self::Figure => "figure".to_owned(),
+            Self::Value(kind) => kind.title().to_owned(),
+            Self::Ratio(kind) => format!("× {}", kind.title()),
+            Self::Goal => "goal".to_owned(),
+            Self::Release => format!("`--release`, goal ≤ {RELEASE_RATIO_MAX} ×"),
+            Self::Compiler => "JIT, %".to_owned(),
         }
     }
-    match rows.is_empty() {
-        true => rows,
-        false => format!(
-            "\n| cell | figure | this build | earlier build | × earlier |\n|---|---|---|---|---|\n{rows}"
-        ),
+
+    fn text(self, report: &CellReport<'_>, figure: &Figure) -> String {
+        let is_first = figure.key == report.cell.figures[0].key;
+        let text = match self {
+            Self::Cell => is_first.then(|| report.title_text()),
+            Self::Figure => Some(format!("{}, {}", figure.title, figure.unit)),
+            Self::Value(kind) => Some(report.value_text(kind, figure.key)),
+            Self::Ratio(kind) => report
+                .ratio(ContestantKind::Barnabas, kind, figure.key)
+                .map(|ratio| rounded(ratio.median)),
+            Self::Goal => Some(report.goal_text(figure)),
+            Self::Release => is_first.then(|| report.release_text(figure.key)),
+            Self::Compiler => report
+                .figure(ContestantKind::KafkaTuned, COMPILER_PERCENT)
+                .filter(|_| is_first)
+                .map(|percent| format!("{:.0}", percent.median)),
+        };
+        text.unwrap_or_default()
     }
 }
 
-fn goals_summary(report: &CellReport<'_>, figure: &Figure) -> String {
-    let goals = report.check_goals(figure);
-    if goals.is_empty() {
-        return "–".to_owned();
-    }
-    let judged = report.has_enough_rounds();
-    let words: Vec<String> = goals
-        .into_iter()
-        .map(|(words, met)| match (judged, met) {
-            (false, _) => format!("{words}: no verdict"),
-            (true, true) => format!("{words}: met"),
-            (true, false) => format!("{words}: **missed**"),
-        })
-        .collect();
-    words.join("; ")
+/// Returns the table with a row for each figure, without empty columns.
+fn table(reports: &[CellReport<'_>]) -> String {
+    let rows = reports.iter().flat_map(|report| {
+        let row = move |figure| COLUMNS.map(|column| column.text(report, figure));
+        report.cell.figures.iter().map(row)
+    });
+    let rows: Vec<_> = rows.collect();
+    let is_used = |at: &usize| rows.iter().any(|row| !row[*at].is_empty());
+    let used: Vec<_> = (0..COLUMNS.len()).filter(is_used).collect();
+    let head = [
+        COLUMNS.map(Column::heading),
+        COLUMNS.map(|_| "---".to_owned()),
+    ];
+    let line = |row: &[String; COLUMNS.len()]| {
+        let texts: Vec<_> = used.iter().map(|at| row[*at].as_str()).collect();
+        format!("| {} |\n", texts.join(" | "))
+    };
+    head.iter().chain(&rows).map(line).collect()
 }
 
 /// Formats a number with three significant digits.
@@ -321,34 +313,6 @@ fn with_thousands_separators(digits: &str) -> String {
         text.push(digit);
     }
     text
-}
-
-fn format_interval(ratio: &Estimate) -> String {
-    format!(
-        "{} ({}–{})",
-        rounded(ratio.median),
-        rounded(ratio.low),
-        rounded(ratio.high)
-    )
-}
-
-/// Splits a Markdown text at its `##` headings; the text before the first has the key "".
-fn sections(text: &str) -> BTreeMap<String, String> {
-    let mut sections = BTreeMap::<String, String>::new();
-    let mut name = String::new();
-    for line in text.lines() {
-        if let Some(heading) = line.strip_prefix("## ") {
-            name = heading.trim().to_owned();
-        } else {
-            let section = sections.entry(name.clone()).or_default();
-            section.push_str(line);
-            section.push('\n');
-        }
-    }
-    for section in sections.values_mut() {
-        *section = section.trim().to_owned();
-    }
-    sections
 }
 
 pub fn cells_without_samples(samples: &[StoredSample]) -> Vec<&'static str> {
@@ -388,38 +352,68 @@ mod tests {
         samples
     }
 
+    fn table_of(samples: &[StoredSample]) -> String {
+        table(&CellReport::for_all_cells(samples))
+    }
+
     #[test]
     fn ratios_are_taken_within_rounds() {
-        let samples = rounds(&[(1.0, 0.9, 0.0), (1.2, 1.1, 0.0), (1.1, 1.0, 0.0)]);
-        let sheets = CellReport::for_all_cells(&samples);
-        let ratio = sheets[0]
-            .ratio(ContestantKind::Control, "s_per_gb")
-            .unwrap();
-        assert!((ratio.median - 1.1).abs() < 0.001);
-        let page = markdown_page(
-            &samples,
-            "a machine",
-            "# Head\n\n## produce-16k\nThe kernel.\n",
+        let samples = rounds(&[(0.9, 0.9, 0.0), (1.1, 1.0, 0.0), (1.05, 1.05, 0.0)]);
+        assert_eq!(
+            table_of(&samples),
+            "| cell | figure | Barnabas | Kafka | control | × Kafka | × control | goal |\n\
+             | --- | --- | --- | --- | --- | --- | --- | --- |\n\
+             | `produce-16k`: the same of 16 KiB, 5 in flight | CPU, s per GB \
+             | 1.05 | 4.00 | 1.00 | 0.26 | 1.00 | ≤ 1.1 × control: met |\n"
         );
-        assert!(page.starts_with("# Head"));
-        assert!(page.contains("≤ 1.3 × control: met; ≤ 0.3 × tuned: met"));
-        assert!(page.contains("3 calm rounds, 0 noisy ones.\n\nThe kernel."));
     }
 
     #[test]
     fn a_missed_goal_is_reported() {
-        let samples = rounds(&[(1.5, 1.0, 0.0), (1.6, 1.0, 0.0), (1.5, 1.0, 0.0)]);
-        let page = markdown_page(&samples, "", "");
-        assert!(page.contains("≤ 1.3 × control: **missed**"));
+        let clear = rounds(&[(1.5, 1.0, 0.0), (1.6, 1.0, 0.0), (1.5, 1.0, 0.0)]);
+        assert!(table_of(&clear).contains("≤ 1.1 × control: **missed** |"));
+        let close = rounds(&[(1.0, 1.0, 0.0), (1.2, 1.0, 0.0), (1.3, 1.0, 0.0)]);
+        assert!(table_of(&close).contains("≤ 1.1 × control: **missed** (1.00–1.30) |"));
     }
 
     #[test]
-    fn noisy_rounds_give_no_verdict() {
-        let busy = rounds(&[(1.0, 1.0, 0.5), (1.0, 1.0, 0.5), (1.0, 1.0, 0.0)]);
-        assert_eq!(CellReport::for_all_cells(&busy)[0].noisy, 2);
-        assert!(markdown_page(&busy, "", "").contains("≤ 1.3 × control: no verdict"));
-        let unsteady = rounds(&[(1.0, 1.0, 0.0), (1.0, 1.0, 0.0), (1.0, 2.0, 0.0)]);
-        assert_eq!(CellReport::for_all_cells(&unsteady)[0].noisy, 1);
+    fn the_release_build_is_a_ratio_to_the_measured_one() {
+        let mut samples = rounds(&[(2.0, 2.0, 0.0)]);
+        samples.push(sample(1, ContestantKind::Release, 2.4, 0.0));
+        assert!(table_of(&samples).ends_with("| 1.20: **missed** |\n"));
+    }
+
+    #[test]
+    fn noisy_rounds_count_only_without_a_calm_majority() {
+        let busy = rounds(&[(3.0, 1.0, 0.5), (3.0, 1.0, 0.5), (1.0, 1.0, 0.0)]);
+        assert!(table_of(&busy).contains("(*noisy*) | CPU, s per GB | 3.00 |"));
+        let unsteady = rounds(&[(1.0, 1.0, 0.0), (2.0, 1.0, 0.0), (9.0, 2.0, 0.0)]);
+        assert!(table_of(&unsteady).contains("flight | CPU, s per GB | 1.50 |"));
+    }
+
+    #[test]
+    fn the_only_round_of_a_contestant_counts_although_it_is_noisy() {
+        let mut samples = rounds(&[(1.0, 1.0, 0.5), (1.0, 1.0, 0.0), (1.0, 1.0, 0.0)]);
+        samples.push(sample(1, ContestantKind::Earlier, 2.0, 0.5));
+        assert!(table_of(&samples).contains("| 1.00 | 2.00 | 4.00 | 1.00 | 0.50 |"));
+    }
+
+    #[test]
+    fn a_failed_sample_is_shown() {
+        let mut samples = rounds(&[(1.0, 1.0, 0.0)]);
+        samples[0].figures.clear();
+        let table = table_of(&samples);
+        assert!(table.contains("| **failed** | 4.00 | 1.00 | ≤ 1.1 × control: not measured |"));
+    }
+
+    #[test]
+    fn new_results_replace_the_old_ones_of_the_page() {
+        let page = include_str!("../../../docs/benchmarks.md");
+        let first = replace_results(page, "the first run\n").unwrap();
+        let second = replace_results(&first, "the second run\n").unwrap();
+        assert_eq!(second, first.replace("the first run", "the second run"));
+        assert!(second.starts_with("# Benchmarks") && second.contains("the second run"));
+        assert_eq!(replace_results("# Another page", ""), None);
     }
 
     #[test]

@@ -1,29 +1,32 @@
 //! Runs the rounds of the benchmark and stores each sample as a line of JSON.
 //!
 //! The order of the contestants is reversed from round to round, so that gradual changes of the
-//! machine affect all alike. The first round of a cell is a warm-up and is not stored.
+//! machine affect all alike. A sample that fails is stored without figures, and the run goes on.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
+use std::panic::{self, AssertUnwindSafe};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
-use super::cells::{self, Cell, ProcessLifetime};
+use super::cells::{self, Cell, Measurement, ProcessLifetime};
 use super::contestant::{Contestant, ContestantKind, Programs};
 use super::measure::{self, MachineNoise, NoiseMeter, RealTimePriority};
+use super::warm_up::{COMPILER_PERCENT, measure_compiler_share, repeat_until_settled};
 
-/// The memory to touch before each sample, which is more than most cells write to files.
-const TOUCHED: u64 = 3 << 29;
+/// The time limits for the warm-up of Apache Kafka after its start, and with the load of each cell.
+const FIRST_WARM_UP_LIMIT: Duration = Duration::from_secs(60);
+const CELL_WARM_UP_LIMIT: Duration = Duration::from_secs(8);
 
 /// The cells, contestants and programs of a benchmark run.
 pub struct BenchmarkPlan {
     pub cells: Vec<&'static Cell>,
     pub contestants: Vec<ContestantKind>,
-    /// The number of rounds of every cell; `None` means the default of each cell.
-    pub rounds: Option<usize>,
+    pub rounds: u64,
     pub programs: Programs,
     /// The directory for the raw results.
     pub out: PathBuf,
@@ -37,6 +40,7 @@ pub struct StoredSample {
     pub run: u64,
     pub round: u64,
     pub contestant: String,
+    /// Empty if the sample has failed.
     pub figures: BTreeMap<String, f64>,
     pub noise: MachineNoise,
     pub real_time: bool,
@@ -81,6 +85,17 @@ impl StoredSample {
     }
 }
 
+impl fmt::Display for StoredSample {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{} {} {:<12}", self.cell, self.round, self.contestant)?;
+        for (key, figure) in &self.figures {
+            write!(out, " {key} {figure:.3},")?;
+        }
+        let (others, steal) = (self.noise.others * 100.0, self.noise.steal * 100.0);
+        write!(out, " others {others:.0} %, steal {steal:.1} %")
+    }
+}
+
 fn round_to_four_digits(part: f64) -> f64 {
     (part * 1e4).round() / 1e4
 }
@@ -94,141 +109,115 @@ pub fn run(plan: &BenchmarkPlan) -> io::Result<()> {
     let run = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .map_or(0, |now| now.as_secs());
-    let mut field = RoundRunner {
+    let mut runner = RoundRunner {
         plan,
         directory: directory.path(),
         run,
         running: Vec::new(),
     };
-    for cell in &plan.cells {
-        match cell.life {
-            ProcessLifetime::Shared => field.start_contestants()?,
-            ProcessLifetime::PerSample => field.stop_contestants()?,
+    // The shared processes start and warm up only once, since their cells come first.
+    for life in [ProcessLifetime::Shared, ProcessLifetime::PerSample] {
+        for cell in plan.cells.iter().filter(|cell| cell.life == life) {
+            let began = Instant::now();
+            runner.run_cell(cell)?;
+            eprintln!("{} took {:.0?}", cell.name, began.elapsed());
         }
-        for round in 0..=plan.rounds.unwrap_or(cell.daily_rounds) {
-            field.run_round(cell, round as u64)?;
+        for mut contestant in runner.running.drain(..) {
+            contestant.remove()?;
         }
     }
-    field.stop_contestants()
+    eprintln!("all samples are stored; the data directories are being removed");
+    directory.close()
 }
 
 struct RoundRunner<'a> {
     plan: &'a BenchmarkPlan,
     directory: &'a Path,
     run: u64,
+    /// The shared processes, which are suspended between samples.
     running: Vec<Contestant>,
 }
 
 impl RoundRunner<'_> {
-    fn start_contestants(&mut self) -> io::Result<()> {
-        if !self.running.is_empty() {
-            return Ok(());
-        }
-        for kind in &self.plan.contestants {
-            eprintln!("starting {}", kind.name());
-            let contestant = Contestant::new(*kind, &self.plan.programs, self.directory)?;
-            let mut contestant = contestant.suspended_between_samples();
-            let uses_tls = self.plan.cells.iter().any(|cell| cell.uses_tls);
-            if uses_tls && *kind != ContestantKind::Control {
-                contestant.use_tls();
-            }
-            contestant.start()?;
-            eprintln!("warming {}", kind.name());
-            let span = if kind.is_java() { 15 } else { 1 };
-            cells::warm_up(&mut contestant, Duration::from_secs(span))?;
-            contestant.suspend();
-            self.running.push(contestant);
-        }
-        Ok(())
-    }
-
-    fn stop_contestants(&mut self) -> io::Result<()> {
-        self.running
-            .drain(..)
-            .try_for_each(|mut contestant| contestant.remove())
-    }
-
-    /// Lets every contestant take one sample. Samples of round 0 are not stored.
-    fn run_round(&mut self, cell: &'static Cell, round: u64) -> io::Result<()> {
-        // A contestant that starts for each sample needs no warm-up round.
-        if round == 0 && cell.life == ProcessLifetime::PerSample {
-            return Ok(());
-        }
-        let mut order: Vec<ContestantKind> = self.plan.contestants.clone();
-        if round % 2 == 1 {
-            order.reverse();
-        }
-        for kind in order {
-            if cell.excluded.contains(&kind) {
-                continue;
-            }
-            let sample = self.take_sample(cell, round, kind)?;
-            let figures: Vec<String> = sample
-                .figures
-                .iter()
-                .map(|(key, figure)| format!("{key} {figure:.3}"))
-                .collect();
-            eprintln!(
-                "{} {round} {:<12} {} (others {:.0} %, steal {:.1} %)",
-                cell.name,
-                kind.name(),
-                figures.join(", "),
-                sample.noise.others * 100.0,
-                sample.noise.steal * 100.0
-            );
-            if round > 0 {
+    fn run_cell(&mut self, cell: &'static Cell) -> io::Result<()> {
+        let mut order = self.plan.contestants.clone();
+        for round in 1..=self.plan.rounds {
+            for kind in order.clone() {
+                if !cell.includes(kind, round) {
+                    continue;
+                }
+                let mut sample = StoredSample {
+                    cell: cell.name.to_owned(),
+                    run: self.run,
+                    round,
+                    contestant: kind.name().to_owned(),
+                    figures: BTreeMap::new(),
+                    noise: MachineNoise::default(),
+                    real_time: false,
+                };
+                match self.take_sample(cell, kind, &mut sample) {
+                    Ok(()) => eprintln!("{sample}"),
+                    Err(error) => {
+                        eprintln!("{} {round} {} FAILED: {error}", cell.name, kind.name());
+                        // Each further attempt could take as long as a time limit.
+                        order.retain(|other| *other != kind);
+                    }
+                }
                 self.store_sample(&sample)?;
             }
+            order.reverse();
         }
         Ok(())
     }
 
     fn take_sample(
         &mut self,
-        cell: &'static Cell,
-        round: u64,
+        cell: &Cell,
         kind: ContestantKind,
-    ) -> io::Result<StoredSample> {
-        let shared = self.running.iter_mut().find(|one| one.kind == kind);
-        let mut own;
-        let contestant = match shared {
-            Some(contestant) => contestant,
-            None => {
-                own = Contestant::new(kind, &self.plan.programs, self.directory)?;
-                &mut own
-            }
+        sample: &mut StoredSample,
+    ) -> io::Result<()> {
+        if cell.life == ProcessLifetime::PerSample {
+            let mut contestant = Contestant::new(kind, &self.plan.programs, self.directory)?;
+            let taken = catch_panic(|| measure_sample(cell, &mut contestant, sample));
+            let removed = contestant.remove();
+            return taken.and(removed);
+        }
+        let mut contestant = match self.running.iter().position(|one| one.kind == kind) {
+            Some(at) => self.running.swap_remove(at),
+            None => Contestant::new(kind, &self.plan.programs, self.directory)?
+                .suspended_between_samples(),
         };
-        if cell.life == ProcessLifetime::Shared {
+        let taken = catch_panic(|| {
+            self.start_or_resume(&mut contestant)?;
+            if sample.round == 1 && kind.is_java() && !cell.is_unaffected_by_noise {
+                repeat_until_settled(&[contestant.pid()], CELL_WARM_UP_LIMIT, || {
+                    (cell.run)(&mut contestant).map(drop)
+                })?;
+            }
+            measure_sample(cell, &mut contestant, sample)
+        });
+        if contestant.is_alive() {
+            contestant.suspend();
+            self.running.push(contestant);
+        } else {
+            contestant.remove()?;
+        }
+        taken
+    }
+
+    fn start_or_resume(&self, contestant: &mut Contestant) -> io::Result<()> {
+        if contestant.is_alive() {
             contestant.resume();
+            return Ok(());
         }
-        measure::prefault(TOUCHED)?;
-        let real_time = cell
-            .real_time
-            .then(|| RealTimePriority::for_process(contestant.pid()));
-        let watch = NoiseMeter::start()?;
-        let taken = (cell.run)(contestant);
-        let granted = real_time
-            .as_ref()
-            .is_some_and(|real_time| real_time.granted);
-        drop(real_time);
-        let taken = taken?;
-        let noise = watch.finish(taken.cpu)?;
-        match cell.life {
-            ProcessLifetime::Shared => contestant.suspend(),
-            ProcessLifetime::PerSample => contestant.remove()?,
+        eprintln!("starting {}", contestant.kind.name());
+        let uses_tls = self.plan.cells.iter().any(|cell| cell.uses_tls);
+        if uses_tls && contestant.kind != ContestantKind::Control {
+            contestant.use_tls();
         }
-        Ok(StoredSample {
-            cell: cell.name.to_owned(),
-            run: self.run,
-            round,
-            contestant: kind.name().to_owned(),
-            figures: taken
-                .figures
-                .into_iter()
-                .map(|(key, figure)| (key.to_owned(), figure))
-                .collect(),
-            noise,
-            real_time: granted,
+        contestant.start()?;
+        repeat_until_settled(&[contestant.pid()], FIRST_WARM_UP_LIMIT, || {
+            cells::warm_up(contestant)
         })
     }
 
@@ -237,6 +226,47 @@ impl RoundRunner<'_> {
         let mut file = OpenOptions::new().create(true).append(true).open(path)?;
         writeln!(file, "{}", sample.to_json())
     }
+}
+
+/// The helpers that the benchmark shares with the tests panic when a broker misbehaves.
+fn catch_panic(work: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    let result = panic::catch_unwind(AssertUnwindSafe(work));
+    result.unwrap_or_else(|_| Err(io::Error::other("see the panic above")))
+}
+
+/// Runs a cell once, and fills the sample in.
+fn measure_sample(
+    cell: &Cell,
+    contestant: &mut Contestant,
+    sample: &mut StoredSample,
+) -> io::Result<()> {
+    measure::prefault((cell.written_mib << 20) * 3 / 2)?;
+    let priority = cell
+        .real_time
+        .then(|| RealTimePriority::for_process(contestant.pid()));
+    let meter = NoiseMeter::start()?;
+    let taken = match cell.life {
+        ProcessLifetime::Shared => run_on_shared(cell, contestant)?,
+        ProcessLifetime::PerSample => (cell.run)(contestant)?,
+    };
+    sample.noise = meter.finish(taken.cpu)?;
+    sample.real_time = priority.is_some_and(|priority| priority.granted);
+    let figures = taken.figures.into_iter();
+    sample.figures = figures.map(|(key, it)| (key.to_owned(), it)).collect();
+    Ok(())
+}
+
+/// Adds the share of the compiler, and counts all CPU time of the process: its preparation of a
+/// sample is no noise.
+fn run_on_shared(cell: &Cell, contestant: &mut Contestant) -> io::Result<Measurement> {
+    let pid = contestant.pid();
+    let before = measure::cpu_time(pid)?;
+    let (percent, mut taken) = measure_compiler_share(&[pid], || (cell.run)(contestant))?;
+    taken.cpu = measure::cpu_time(pid)? - before;
+    if contestant.kind.is_java() {
+        taken.figures.push((COMPILER_PERCENT, percent));
+    }
+    Ok(taken)
 }
 
 pub fn read_samples(directory: &Path) -> io::Result<Vec<StoredSample>> {
@@ -260,6 +290,29 @@ pub fn read_samples(directory: &Path) -> io::Result<Vec<StoredSample>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failing_contestant_leaves_one_gap_in_each_cell() {
+        let out = tempfile::tempdir().unwrap();
+        let missing = out.path().join("missing");
+        let cells = ["start", "fetch-1m"].map(|name| cells::cell_by_name(name).unwrap());
+        run(&BenchmarkPlan {
+            cells: cells.to_vec(),
+            contestants: vec![ContestantKind::Barnabas],
+            rounds: 3,
+            programs: Programs {
+                barnabas: missing.clone(),
+                release: None,
+                earlier: None,
+                bench: missing,
+            },
+            out: out.path().to_owned(),
+        })
+        .unwrap();
+        let samples = read_samples(out.path()).unwrap();
+        let gaps = samples.iter().map(|it| (&*it.cell, it.figures.is_empty()));
+        assert!(gaps.eq([("fetch-1m", true), ("start", true)]));
+    }
 
     #[test]
     fn a_sample_is_read_as_it_was_written() {

@@ -13,10 +13,10 @@ use protocol_tests::bench::rounds::{self, BenchmarkPlan};
 use protocol_tests::load::control;
 
 const HELP: &str = "\
-bench run --out DIR [--barnabas FILE] [--earlier FILE] [--cells A,B] [--contestants A,B] [--rounds N]
-    measures, and adds the raw results to DIR; an earlier binary is compared in the same rounds
-bench report DIR
-    writes README.md and the charts from the raw results and notes.md in DIR
+bench run --out DIR [--barnabas FILE] [--release FILE] [--earlier FILE] [--cells A,B] [--contestants A,B] [--rounds N]
+    measures, and adds the raw results to DIR; the other binaries are compared in the same rounds
+bench report DIR [PAGE]
+    writes README.md with the table, and the chart, to DIR; with PAGE, also replaces the results of that page
 bench cells
     lists all cells
 bench control PORT DIR
@@ -28,10 +28,11 @@ fn main() -> ExitCode {
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let done = match &words[..] {
         ["run", options @ ..] => parse_options(options).and_then(|plan| run_benchmark(&plan)),
-        ["report", dir] => write_report(Path::new(dir)),
+        ["report", dir] => write_report(Path::new(dir), None),
+        ["report", dir, page] => write_report(Path::new(dir), Some(Path::new(page))),
         ["cells"] => {
             for cell in ALL {
-                println!("{:<14} {}", cell.name, cell.title);
+                println!("{:<16} {}", cell.name, cell.title);
             }
             Ok(())
         }
@@ -58,9 +59,10 @@ fn parse_options(options: &[&str]) -> io::Result<BenchmarkPlan> {
     let mut plan = BenchmarkPlan {
         cells: ALL.iter().collect(),
         contestants: Vec::new(),
-        rounds: None,
+        rounds: 3,
         programs: Programs {
             barnabas: bench.with_file_name("barnabas"),
+            release: None,
             earlier: None,
             bench,
         },
@@ -74,8 +76,9 @@ fn parse_options(options: &[&str]) -> io::Result<BenchmarkPlan> {
         match *word {
             "--out" => plan.out = value.into(),
             "--barnabas" => plan.programs.barnabas = value.into(),
+            "--release" => plan.programs.release = Some(value.into()),
             "--earlier" => plan.programs.earlier = Some(value.into()),
-            "--rounds" => plan.rounds = Some(value.parse().map_err(io::Error::other)?),
+            "--rounds" => plan.rounds = value.parse().map_err(io::Error::other)?,
             "--cells" => plan.cells = parse_list(value, cells::cell_by_name)?,
             "--contestants" => plan.contestants = parse_list(value, ContestantKind::by_name)?,
             other => return Err(io::Error::other(format!("unknown option: {other}"))),
@@ -83,10 +86,12 @@ fn parse_options(options: &[&str]) -> io::Result<BenchmarkPlan> {
     }
     if plan.contestants.is_empty() {
         plan.contestants = ContestantKind::ALL.to_vec();
+        plan.contestants.retain(|it| *it != ContestantKind::Kafka);
     }
-    if plan.programs.earlier.is_none() {
-        let is_known = |kind: &ContestantKind| *kind != ContestantKind::Earlier;
-        plan.contestants.retain(is_known);
+    for optional in [ContestantKind::Release, ContestantKind::Earlier] {
+        if plan.programs.build_of(optional).is_none() {
+            plan.contestants.retain(|it| *it != optional);
+        }
     }
     if plan.out.as_os_str().is_empty() {
         return Err(io::Error::other("--out DIR is required"));
@@ -102,12 +107,12 @@ fn parse_list<T>(list: &str, find: impl Fn(&str) -> Option<T>) -> io::Result<Vec
 
 fn run_benchmark(plan: &BenchmarkPlan) -> io::Result<()> {
     fs::create_dir_all(&plan.out)?;
-    fs::write(plan.out.join("machine.txt"), describe_machine())?;
+    fs::write(plan.out.join("machine.txt"), describe_run(plan))?;
     rounds::run(plan)
 }
 
-/// Describes the machine, which absolute figures depend on.
-fn describe_machine() -> String {
+/// Describes the builds and the machine, which absolute figures depend on.
+fn describe_run(plan: &BenchmarkPlan) -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let field = |text: &str, name: &str| {
         let line = text.lines().find(|line| line.starts_with(name));
@@ -115,31 +120,46 @@ fn describe_machine() -> String {
         value.map_or_else(String::new, |(_, value)| value.trim().to_owned())
     };
     let cores = std::thread::available_parallelism().map_or(0, std::num::NonZero::get);
-    let java = Command::new("java").arg("-version").output();
-    let java = java.map_or_else(
-        |_| String::new(),
-        |output| {
-            let printed = String::from_utf8_lossy(&output.stderr).into_owned();
-            printed.lines().next().unwrap_or_default().to_owned()
-        },
-    );
-    format!(
-        "{cores} x {}\nmemory {}\nLinux {}TCP congestion control {}\n{java}\n",
+    let mut text = format!("- Rounds: {}\n", plan.rounds);
+    for kind in [ContestantKind::Barnabas, ContestantKind::Earlier] {
+        if let Some(binary) = plan.programs.build_of(kind) {
+            text += &format!("- {}: `{}`\n", kind.title(), version_of(binary));
+        }
+    }
+    text + &format!(
+        "- Java: `{}`\n- Machine: {cores} cores of {}, {} of memory, Linux {}, TCP with {}\n",
+        version_of(Path::new("java")),
         field(&read("/proc/cpuinfo"), "model name"),
         field(&read("/proc/meminfo"), "MemTotal"),
-        read("/proc/sys/kernel/osrelease"),
+        read("/proc/sys/kernel/osrelease").trim(),
         protocol_tests::bench::measure::congestion_control(),
     )
 }
 
-fn write_report(directory: &Path) -> io::Result<()> {
+fn version_of(program: &Path) -> String {
+    let output = Command::new(program).arg("--version").output();
+    let printed = output.map(|output| output.stdout).unwrap_or_default();
+    let printed = String::from_utf8_lossy(&printed);
+    printed.lines().next().unwrap_or_default().to_owned()
+}
+
+fn write_report(directory: &Path, page: Option<&Path>) -> io::Result<()> {
     let samples = rounds::read_samples(directory)?;
-    let text = |name: &str| fs::read_to_string(directory.join(name)).unwrap_or_default();
-    let page = report::markdown_page(&samples, &text("machine.txt"), &text("notes.md"));
-    fs::write(directory.join("README.md"), page)?;
-    let sheets = CellReport::for_all_cells(&samples);
-    fs::write(directory.join("cost.svg"), chart::cost_chart(&sheets))?;
-    fs::write(directory.join("latency.svg"), chart::latency_chart(&sheets))?;
+    let reports = CellReport::for_all_cells(&samples);
+    let description = fs::read_to_string(directory.join("machine.txt")).unwrap_or_default();
+    let results = report::results(&reports, &description);
+    let chart = chart::cost_chart(&reports);
+    fs::write(directory.join("README.md"), &results)?;
+    fs::write(directory.join(report::CHART_FILE), &chart)?;
+    if let Some(page) = page {
+        let text = report::replace_results(&fs::read_to_string(page)?, &results);
+        let no_place = || io::Error::other(format!("{} has no markers", page.display()));
+        fs::write(page, text.ok_or_else(no_place)?)?;
+        fs::write(page.with_file_name(report::CHART_FILE), chart)?;
+    }
+    for failed in samples.iter().filter(|sample| sample.figures.is_empty()) {
+        eprintln!("failed: {} of {}", failed.cell, failed.contestant);
+    }
     let missing = report::cells_without_samples(&samples);
     if !missing.is_empty() {
         eprintln!("cells without samples: {}", missing.join(", "));

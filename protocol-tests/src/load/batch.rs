@@ -1,6 +1,9 @@
 //! Valid record batches of an exact size (magic 2, with the layout of Kafka's DefaultRecordBatch).
 
-use super::frames::put_varint;
+use std::io;
+
+use super::frames::{i32_at, put_varint};
+use super::invalid;
 use crate::wire::now_ms;
 
 const HEADER: usize = 61;
@@ -71,6 +74,21 @@ impl Batch {
             // Values of keyed batches are never overwritten, so the exact position does not matter.
             first_value_position: HEADER,
         }
+    }
+
+    /// Takes the only batch of a Fetch response, and resets what the broker has assigned to it.
+    pub fn from_fetched(fetched: &[u8]) -> io::Result<Self> {
+        if !has_valid_checksum(fetched) {
+            return Err(invalid("the fetched records are not one batch"));
+        }
+        let mut bytes = fetched.to_vec();
+        bytes[..8].fill(0); // base offset
+        bytes[12..16].fill(0xff); // leader epoch
+        Ok(Self {
+            records: i32_at(&bytes, HEADER - 4).cast_unsigned(),
+            bytes,
+            first_value_position: HEADER,
+        })
     }
 
     pub fn first_value_position(&self) -> usize {

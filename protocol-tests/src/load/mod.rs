@@ -3,7 +3,8 @@
 //!
 //! `produce` keeps a constant number of requests in flight, `paced` sends at fixed times, `consume`
 //! discards what it fetches, and `control` is a minimal broker for comparison.
-//! `stream` is a connection with or without TLS.
+//! `partitions` writes to many partitions in each request, and `stream` is a connection with or
+//! without TLS.
 
 pub mod batch;
 pub mod commits;
@@ -12,6 +13,7 @@ pub mod control;
 pub mod frames;
 pub mod idle;
 pub mod paced;
+pub mod partitions;
 pub mod produce;
 pub mod stream;
 pub mod tail;

@@ -79,10 +79,6 @@ pub(super) fn reset_peak(pid: i32) -> io::Result<()> {
     fs::write(format!("/proc/{pid}/clear_refs"), "5")
 }
 
-pub(super) fn open_file_count(pid: i32) -> io::Result<usize> {
-    Ok(fs::read_dir(format!("/proc/{pid}/fd"))?.count())
-}
-
 /// Returns the bytes that the threads of a process have read from disk, summed by thread name.
 pub(super) fn disk_reads_by_thread(pid: i32) -> io::Result<Vec<(String, u64)>> {
     let mut sums: Vec<(String, u64)> = Vec::new();

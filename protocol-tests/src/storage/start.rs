@@ -5,10 +5,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use super::machine::{create_topic, drop_caches, open_file_count};
+use super::machine::{create_topic, drop_caches};
 use crate::Broker;
 use crate::bench::measure::{
-    bytes_read, cpu_time, peak_resident_bytes, proc_number, resident_bytes,
+    bytes_read, cpu_time, open_file_count, peak_resident_bytes, proc_number, resident_bytes,
 };
 use crate::load::batch::Batch;
 use crate::load::produce::{self as load, ProduceLoad};

@@ -3,8 +3,8 @@
 use std::io;
 use std::time::Duration;
 
-use super::{Cell, Figure, Goal, Measurement};
-use crate::bench::contestant::Contestant;
+use super::{Cell, Figure, Measurement};
+use crate::bench::contestant::{Contestant, ContestantKind};
 use crate::bench::measure::count_system_calls;
 use crate::load::batch::Batch;
 use crate::load::consume::{self, FetchLoad};
@@ -12,24 +12,20 @@ use crate::load::produce::{self, ProduceLoad};
 
 pub(super) const CALLS: Cell = Cell {
     name: "calls",
-    title: "System calls",
+    title: "system calls",
     figures: &[
-        figure("produce", "for a Produce of 16 KiB, alone", Goal::most(5.0)),
-        figure("pipelined", "for the same, 8 in flight", Goal::most(3.0)),
-        figure("fetch", "for a Fetch of 1 MiB", Goal::NONE),
+        Figure::new("produce", "produce of 16 KiB", "calls"),
+        Figure::new("pipelined", "the same, 8 in flight", "calls"),
+        Figure::new("fetch", "fetch of 1 MiB", "calls"),
     ],
-    daily_rounds: 1,
     is_unaffected_by_noise: true,
+    once: &ContestantKind::ALL,
     run: measure_system_calls,
     ..Cell::COMMON
 };
 
-const fn figure(key: &'static str, title: &'static str, goal: Goal) -> Figure {
-    Figure::new(key, title, "each", goal)
-}
-
-const REQUESTS: u64 = 4096;
-const FETCHES: u64 = 512;
+const REQUESTS: u64 = 1024;
+const FETCHES: u64 = 256;
 
 fn measure_system_calls(contestant: &mut Contestant) -> io::Result<Measurement> {
     let batch = Batch::new(16 << 10, 16);

@@ -6,7 +6,7 @@ use std::io;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use super::{Cell, Figure, Goal, Measurement, measure_cpu_time};
+use super::{CONTROL, Cell, Figure, Measurement, measure_cpu_time};
 use crate::bench::contestant::{Contestant, ContestantKind};
 use crate::load::invalid;
 use crate::process::run;
@@ -14,50 +14,35 @@ use crate::tools::java;
 
 pub(super) const LIBRDKAFKA: Cell = Cell {
     name: "librdkafka",
-    title: "kcat (librdkafka): 300,000 records of 1 KiB",
+    title: "kcat, 300,000 records of 1 KiB",
     figures: &[
-        figure("produce_mb_per_s", "produced"),
-        figure("consume_mb_per_s", "consumed"),
+        Figure::new("produce_mb_per_s", "produced", "MB/s"),
+        Figure::new("consume_mb_per_s", "consumed", "MB/s"),
     ],
-    daily_rounds: 3,
     uses_other_processes: true,
-    excluded: &[ContestantKind::Control],
+    excluded: CONTROL,
+    written_mib: 600,
     run: measure_kcat,
     ..Cell::COMMON
 };
 
 pub(super) const JAVA: Cell = Cell {
     name: "java",
-    title: "kafka-producer-perf-test and kafka-console-consumer (Java): 500,000 records of 1 KiB",
-    figures: &[
-        figure("produce_mb_per_s", "produced"),
-        figure("consume_mb_per_s", "consumed, its start included"),
-    ],
-    daily_rounds: 3,
-    uses_other_processes: true,
-    excluded: &[ContestantKind::Control],
+    title: "the same with Kafka's Java tools",
+    once: &ContestantKind::ALL,
     run: measure_java_clients,
-    ..Cell::COMMON
+    ..LIBRDKAFKA
 };
-
-const fn figure(key: &'static str, title: &'static str) -> Figure {
-    let goal = Goal {
-        not_below_tuned: true,
-        ..Goal::NONE
-    };
-    Figure::new(key, title, "MB/s, more is better", goal)
-}
 
 const LIMIT: Duration = Duration::from_secs(120);
 const RECORD: usize = 1024;
-const KCAT_RECORDS: usize = 300_000;
-const JAVA_RECORDS: usize = 500_000;
+const RECORDS: usize = 300_000;
 
 fn measure_kcat(contestant: &mut Contestant) -> io::Result<Measurement> {
     let (topic, _) = contestant.new_topic(1)?;
     let lines = contestant.directory.join("lines");
     let line = [&[b'a'; RECORD - 1][..], b"\n"].concat();
-    fs::write(&lines, line.repeat(KCAT_RECORDS))?;
+    fs::write(&lines, line.repeat(RECORDS))?;
     let lines = lines.display().to_string();
     let server = contestant.bootstrap();
     let kcat = |arguments: &[&str]| {
@@ -69,13 +54,13 @@ fn measure_kcat(contestant: &mut Contestant) -> io::Result<Measurement> {
         run("kcat", &mut command, b"", LIMIT).expect_success();
         Ok(began.elapsed())
     };
-    let count = KCAT_RECORDS.to_string();
+    let count = RECORDS.to_string();
     let (produce_cpu, produced) =
         measure_cpu_time(contestant, || kcat(&["-P", "-l", &lines, "-X", "acks=1"]))?;
     let consume = ["-C", "-q", "-o", "1", "-c", &count, "-f", ""];
     let (consume_cpu, consumed) = measure_cpu_time(contestant, || kcat(&consume))?;
     contestant.delete_topic(&topic)?;
-    let megabytes = (KCAT_RECORDS * RECORD) as f64 / 1e6;
+    let megabytes = (RECORDS * RECORD) as f64 / 1e6;
     let produced = megabytes / produced.as_secs_f64();
     Ok(measurement(
         megabytes,
@@ -105,7 +90,7 @@ fn measurement(
 fn measure_java_clients(contestant: &mut Contestant) -> io::Result<Measurement> {
     let (topic, _) = contestant.new_topic(1)?;
     let server = contestant.bootstrap();
-    let count = JAVA_RECORDS.to_string();
+    let count = RECORDS.to_string();
     let record = RECORD.to_string();
     let produce = [
         "--topic",
@@ -143,7 +128,7 @@ fn measure_java_clients(contestant: &mut Contestant) -> io::Result<Measurement> 
         Ok(began.elapsed())
     })?;
     contestant.delete_topic(&topic)?;
-    let megabytes = (JAVA_RECORDS * RECORD) as f64 / 1e6;
+    let megabytes = (RECORDS * RECORD) as f64 / 1e6;
     let mib = producer_throughput_mib(&output)
         .ok_or_else(|| invalid(format!("no throughput in: {output}")))?;
     let produced = mib * f64::from(1 << 20) / 1e6;

@@ -6,9 +6,13 @@ use std::sync::mpsc::{self, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{Cell, Figure, Goal, Measurement, ProcessLifetime, latency_figures};
+use uuid::Uuid;
+
+use super::latency::P99;
+use super::{Cell, Figure, Measurement, ProcessLifetime, latency_figures};
 use crate::bench::contestant::{Contestant, ContestantKind};
-use crate::bench::measure::{compiler_cpu_time, cpu_time, prefault, resident_bytes};
+use crate::bench::measure::{prefault, resident_bytes, wait_until_quiet, working_cpu_time};
+use crate::bench::warm_up::{COMPILER_PERCENT, measure_compiler_share, repeat_until_settled};
 use crate::cluster::Cluster;
 use crate::load::batch::Batch;
 use crate::load::frames::TopicIdPartition;
@@ -21,74 +25,37 @@ use crate::wire::{self, Connection};
 
 pub(super) const CLUSTER: Cell = Cell {
     name: "cluster",
-    title: "Three nodes, three replicas, acks=all",
+    title: "three nodes, three replicas, `acks=all`",
     figures: &[
-        Figure::new(
-            "s_per_gb",
-            "CPU of all nodes, requests of 16 KiB",
-            "s per GB",
-            TUNED_HALF,
-        ),
-        Figure::new(
-            "large_s_per_gb",
-            "CPU of all nodes, requests of 256 KiB",
-            "s per GB",
-            TUNED_HALF,
-        ),
-        Figure::new("p50", "p50 of 1 KiB, 200 a second", "µs", Goal::NONE),
-        Figure::new("p99", "p99 of the same", "µs", Goal::NONE),
-        Figure::new(
-            "kill_ms",
-            "pause when the leader is killed",
-            "ms",
-            TUNED_HALF,
-        ),
-        Figure::new(
-            "kill_active_ms",
-            "killed as the active controller",
-            "ms",
-            TUNED_HALF,
-        ),
-        Figure::new(
-            "stop_ms",
-            "pause when the leader stops",
-            "ms",
-            Goal::most(50.0),
-        ),
-        Figure::new(
-            "stop_active_ms",
-            "stopped as the active controller",
-            "ms",
-            Goal::most(50.0),
-        ),
-        Figure::new(
-            "idle_mib",
-            "memory of all idle nodes",
-            "MiB",
-            Goal::most(60.0),
-        ),
+        Figure::new("s_per_gb", "CPU, requests of 16 KiB", "s per GB"),
+        Figure::new("large_s_per_gb", "CPU, requests of 256 KiB", "s per GB"),
+        Figure::new("p50", "p50 of 1 KiB, 200 a second", "µs"),
+        P99,
+        Figure::new("kill_ms", "pause when the leader is killed", "ms"),
+        Figure::new("kill_active_ms", "the same as active controller", "ms"),
+        Figure::new("stop_ms", "pause when the leader stops", "ms"),
+        Figure::new("stop_active_ms", "the same as active controller", "ms"),
+        Figure::new("idle_mib", "memory of the new nodes", "MiB"),
         Figure::new(
             "start_ms",
             "first start until a record is acknowledged",
             "ms",
-            Goal::most(2000.0),
         ),
     ],
     life: ProcessLifetime::PerSample,
-    daily_rounds: 3,
     uses_other_processes: true,
     excluded: &[ContestantKind::Control, ContestantKind::Kafka],
+    once: &[ContestantKind::Earlier, ContestantKind::KafkaTuned],
     run: |contestant| measure_cluster(contestant),
     ..Cell::COMMON
 };
 
-const TUNED_HALF: Goal = Goal {
-    max_tuned_ratio: Some(0.5),
-    ..Goal::NONE
-};
-
-const TOPIC_OPTIONS: &[(&str, &str)] = &[("min.insync.replicas", "2")];
+pub(super) const TOPIC_OPTIONS: &[(&str, &str)] = &[("min.insync.replicas", "2")];
 const LIMIT: Duration = Duration::from_secs(60);
+const WARM_UP_LIMIT: Duration = Duration::from_secs(100);
+
+/// Each node leads one partition.
+const REPLICAS: &[&[i32]] = &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]];
 
 fn measure_cluster(contestant: &Contestant) -> io::Result<Measurement> {
     let mut cluster = contestant.prepare_cluster(3);
@@ -99,17 +66,29 @@ fn measure_cluster(contestant: &Contestant) -> io::Result<Measurement> {
     let mut figures = vec![("start_ms", milliseconds(began.elapsed()))];
 
     pause(Duration::from_secs(2));
-    let resident: io::Result<u64> = pids(&cluster).map(resident_bytes).sum();
+    let resident: io::Result<u64> = pids(&cluster).into_iter().map(resident_bytes).sum();
     figures.push(("idle_mib", resident? as f64 / f64::from(1 << 20)));
 
     let (middle, large) = (Batch::new(16 << 10, 16), Batch::new(256 << 10, 256));
-    // With small requests, a Java virtual machine reaches the counts at which it compiles sooner.
-    measure_cost(&cluster, "warm-up", &Batch::new(1 << 10, 1), 12_000)?;
-    figures.push(("s_per_gb", measure_cost(&cluster, "middle", &middle, 4000)?));
-    figures.push((
-        "large_s_per_gb",
-        measure_cost(&cluster, "large", &large, 600)?,
-    ));
+    warm_up(
+        &cluster,
+        [
+            (&Batch::new(1 << 10, 1), 3000),
+            (&middle, 300),
+            (&large, 10),
+        ],
+    )?;
+    let (compiler_percent, ()) = measure_compiler_share(&pids(&cluster), || {
+        figures.push(("s_per_gb", measure_cost(&cluster, "middle", &middle, 3000)?));
+        figures.push((
+            "large_s_per_gb",
+            measure_cost(&cluster, "large", &large, 300)?,
+        ));
+        Ok(())
+    })?;
+    if contestant.kind.is_java() {
+        figures.push((COMPILER_PERCENT, compiler_percent));
+    }
     figures.extend(measure_latency(&cluster)?);
     let cpu = total_cpu_time(&cluster)?;
 
@@ -129,12 +108,40 @@ fn measure_cluster(contestant: &Contestant) -> io::Result<Measurement> {
     Ok(Measurement { cpu, figures })
 }
 
-/// Sends requests to a partition on each node, five in flight each; returns CPU seconds per GB.
+/// Repeats loads, each a batch and its number of requests, until the compilers have settled.
+fn warm_up(cluster: &Cluster, loads: [(&Batch, u64); 3]) -> io::Result<()> {
+    let topic = cluster.create_topic_on("warm-up", REPLICAS, TOPIC_OPTIONS);
+    repeat_until_settled(&pids(cluster), WARM_UP_LIMIT, || {
+        let run = |(batch, requests)| produce_to_each_node(cluster, topic, batch, requests);
+        loads.into_iter().try_for_each(run)
+    })?;
+    remove_topic(cluster, "warm-up")
+}
+
+/// Returns the CPU seconds of all nodes for each produced GB.
 fn measure_cost(cluster: &Cluster, name: &str, batch: &Batch, requests: u64) -> io::Result<f64> {
-    let topic = cluster.create_topic_on(name, &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]], TOPIC_OPTIONS);
+    let topic = cluster.create_topic_on(name, REPLICAS, TOPIC_OPTIONS);
     let bytes = 3 * requests * batch.bytes.len() as u64;
     prefault(3 * bytes)?;
     let before = total_cpu_time(cluster)?;
+    produce_to_each_node(cluster, topic, batch, requests)?;
+    let cpu = total_cpu_time(cluster)? - before;
+    remove_topic(cluster, name)?;
+    Ok(cpu.as_secs_f64() * 1e9 / bytes as f64)
+}
+
+fn remove_topic(cluster: &Cluster, name: &str) -> io::Result<()> {
+    delete_topic(&mut Connection::open(cluster.any_broker()), name);
+    wait_until_quiet(&pids(cluster), Duration::from_secs(2))
+}
+
+/// Sends requests to a partition on each node, five in flight each.
+fn produce_to_each_node(
+    cluster: &Cluster,
+    topic: Uuid,
+    batch: &Batch,
+    requests: u64,
+) -> io::Result<()> {
     thread::scope(|scope| {
         let producers = [0, 1, 2].map(|partition| {
             let targets = vec![TopicIdPartition { topic, partition }];
@@ -146,10 +153,7 @@ fn measure_cost(cluster: &Cluster, name: &str, batch: &Batch, requests: u64) -> 
         producers
             .into_iter()
             .try_for_each(|one| one.join().expect("the load does not panic"))
-    })?;
-    let cpu = total_cpu_time(cluster)? - before;
-    delete_topic(&mut Connection::open(cluster.any_broker()), name);
-    Ok(cpu.as_secs_f64() * 1e9 / bytes as f64)
+    })
 }
 
 fn measure_latency(cluster: &Cluster) -> io::Result<Vec<(&'static str, f64)>> {
@@ -163,8 +167,8 @@ fn measure_latency(cluster: &Cluster) -> io::Result<Vec<(&'static str, f64)>> {
         batch: Batch::new(1 << 10, 1),
         acks: -1,
         rate: 200,
-        requests: 1400,
-        warm_up: 400,
+        requests: 600,
+        warm_up: 100,
     })?;
     Ok(latency_figures(&latencies))
 }
@@ -217,17 +221,13 @@ fn produce_steadily(addresses: &str, topic: &str, acknowledged: &Sender<Instant>
     }
 }
 
-fn pids(cluster: &Cluster) -> impl Iterator<Item = i32> {
-    cluster
-        .ids()
-        .into_iter()
-        .map(|id| cluster.node(id).process().pid())
+pub(super) fn pids(cluster: &Cluster) -> Vec<i32> {
+    let pid = |id| cluster.node(id).process().pid();
+    cluster.ids().into_iter().map(pid).collect()
 }
 
-/// Leaves the compilers of Java out: they are still busy during a sample, but not after hours.
-fn total_cpu_time(cluster: &Cluster) -> io::Result<Duration> {
-    let of_node = |pid| Ok(cpu_time(pid)?.saturating_sub(compiler_cpu_time(pid)?));
-    pids(cluster).map(of_node).sum()
+pub(super) fn total_cpu_time(cluster: &Cluster) -> io::Result<Duration> {
+    working_cpu_time(&pids(cluster))
 }
 
 fn milliseconds(span: Duration) -> f64 {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rustls::ClientConfig;
 
-use super::produce::{THROUGHPUT, cpu_per_gb};
+use super::produce::{CPU_PER_GB, THROUGHPUT};
 use super::{Cell, Goal, Measurement, measure_cpu_time, throughput};
 use crate::bench::contestant::Contestant;
 use crate::load::batch::Batch;
@@ -13,26 +13,27 @@ use crate::load::consume::{self, FetchLoad};
 
 pub(super) const LARGE: Cell = Cell {
     name: "fetch-1m",
-    title: "Fetch, responses of 1 MiB, one consumer",
-    figures: &[cpu_per_gb(Goal::ratios(1.15, 0.65)), THROUGHPUT],
-    run: |contestant| measure_large(contestant, None),
+    title: "fetch, responses of 1 MiB",
+    figures: &[CPU_PER_GB, THROUGHPUT],
+    compares_release: true,
+    run: |contestant| measure_large(contestant, None, 3_000_000_000),
     ..Cell::COMMON
 };
 
 pub(super) const SMALL: Cell = Cell {
     name: "fetch-64k",
-    title: "Fetch, responses of 64 KiB, one consumer",
-    figures: &[cpu_per_gb(Goal::ratios(1.3, 0.45)), THROUGHPUT],
-    run: |contestant| measure_fetch(contestant, NEAR, 64 << 10, 1_500_000_000),
-    ..Cell::COMMON
+    title: "the same of 64 KiB",
+    figures: &[CPU_PER_GB.goal(Goal::TimesControl(1.15))],
+    run: |contestant| measure_fetch(contestant, NEAR, 64 << 10, 1_000_000_000),
+    ..LARGE
 };
 
 pub(super) const BEHIND: Cell = Cell {
     name: "fetch-behind",
-    title: "The same from a log of 65,536 batches: where most of them lie, only its index tells",
-    figures: &[cpu_per_gb(Goal::ratios(1.5, 0.5)), THROUGHPUT],
+    title: "the same from a log of 65,536 batches",
+    figures: &[CPU_PER_GB.goal(Goal::TimesControl(1.25))],
     run: |contestant| measure_fetch(contestant, FAR, 64 << 10, 1_000_000_000),
-    ..Cell::COMMON
+    ..LARGE
 };
 
 /// The batches that fill a topic of 256 MiB.
@@ -60,8 +61,9 @@ const FAR: TopicContents = TopicContents {
 pub(super) fn measure_large(
     contestant: &mut Contestant,
     tls: Option<Arc<ClientConfig>>,
+    bytes: u64,
 ) -> io::Result<Measurement> {
-    measure_fetch_with(contestant, tls, NEAR, 1 << 20, 4_000_000_000)
+    measure_fetch_with(contestant, tls, NEAR, 1 << 20, bytes)
 }
 
 fn measure_fetch(
@@ -84,7 +86,7 @@ fn measure_fetch_with(
     let load = FetchLoad {
         port: contestant.port_for(tls.as_ref()),
         tls,
-        targets: vec![contestant.filled_topic(&batch, contents.batches)?],
+        targets: vec![contestant.filled_topic(&batch, contents.batches)?.1],
         batch,
         fetch_bytes,
         bytes,
@@ -93,8 +95,7 @@ fn measure_fetch_with(
     Ok(throughput(cpu, &done))
 }
 
-/// Fetches large and small responses for about a second each.
 pub(super) fn warm_up(contestant: &mut Contestant) -> io::Result<()> {
-    measure_fetch(contestant, NEAR, 1 << 20, 1_000_000_000)?;
+    measure_fetch(contestant, NEAR, 1 << 20, 200_000_000)?;
     measure_fetch(contestant, NEAR, 64 << 10, 500_000_000).map(|_| ())
 }

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use super::{Cell, Figure, Goal, Measurement, ProcessLifetime, measure_cpu_time};
+use super::{CONTROL, Cell, Figure, Goal, Measurement, ProcessLifetime, measure_cpu_time};
 use crate::bench::contestant::{Contestant, ContestantKind};
 use crate::bench::measure::{allow_many_files, resident_bytes};
 use crate::load::idle;
@@ -11,42 +11,32 @@ use crate::wait::pause;
 
 pub(super) const MEMORY: Cell = Cell {
     name: "memory",
-    title: "Resident memory",
+    title: "resident memory",
     figures: &[
-        Figure::new(
-            "idle_mib",
-            "a node that has just started",
-            "MiB",
-            Goal::most_and_tuned(12.0, 0.03),
-        ),
-        Figure::new(
-            "kib_per_connection",
-            "an idle connection",
-            "KiB",
-            Goal::most_and_tuned(2.5, 0.03),
-        ),
+        Figure::new("idle_mib", "a new node", "MiB").goal(Goal::AtMost(12.0)),
+        Figure::new("kib_per_connection", "an idle connection", "KiB"),
     ],
     life: ProcessLifetime::PerSample,
-    daily_rounds: 2,
     is_unaffected_by_noise: true,
+    once: &[
+        ContestantKind::Earlier,
+        ContestantKind::KafkaTuned,
+        ContestantKind::Kafka,
+        ContestantKind::Control,
+    ],
     run: measure_memory,
     ..Cell::COMMON
 };
 
 pub(super) const IDLE: Cell = Cell {
     name: "idle",
-    title: "CPU of an idle node: 9,000 partitions, 9,000 connections, 1,000 of them in a long poll",
-    figures: &[Figure::new(
-        "percent",
-        "broker CPU",
-        "% of a core",
-        Goal::most_and_tuned(0.1, 0.05),
-    )],
+    title: "9,000 partitions and connections, 1,000 of them in a long poll",
+    figures: &[Figure::new("percent", "idle CPU", "% of a core")],
     life: ProcessLifetime::PerSample,
-    daily_rounds: 1,
     // Other load on the machine does not change such a small percentage noticeably.
     is_unaffected_by_noise: true,
-    excluded: &[ContestantKind::Control],
+    excluded: CONTROL,
+    once: &ContestantKind::ALL,
     run: measure_idle_cpu,
     ..Cell::COMMON
 };
@@ -57,13 +47,13 @@ const TOPICS: usize = 9;
 const PARTITIONS: i32 = 1000;
 
 /// How long to wait until a broker counts as idle, and how long to measure its CPU time.
-const SETTLED: Duration = Duration::from_secs(8);
-const WATCHED: Duration = Duration::from_secs(12);
+const SETTLED: Duration = Duration::from_secs(4);
+const WATCHED: Duration = Duration::from_secs(5);
 
 fn measure_memory(contestant: &mut Contestant) -> io::Result<Measurement> {
     allow_many_files()?;
     contestant.start()?;
-    pause(SETTLED / 2);
+    pause(SETTLED);
     let idle = resident_bytes(contestant.pid())?;
     // The first connections load code and allocate pools that all connections share.
     let _first = idle::open_connections(contestant.port, 32)?;

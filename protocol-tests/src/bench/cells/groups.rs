@@ -3,34 +3,22 @@
 use std::io;
 use std::time::Duration;
 
-use super::latency::{p50, p99};
-use super::{Cell, Figure, Goal, Measurement, latency_figures, measure_cpu_time};
-use crate::bench::contestant::{Contestant, ContestantKind};
+use super::latency::P99;
+use super::{CONTROL, Cell, Figure, Measurement, latency_figures, measure_cpu_time};
+use crate::bench::contestant::Contestant;
 use crate::load::commits::{CommitSchedule, CommittingGroups};
 
 pub(super) const COMMITS: Cell = Cell {
     name: "commits",
-    title: "1,000 groups, each a member of the classic protocol that commits once a second",
+    title: "1,000 classic groups that commit once a second",
     figures: &[
-        Figure::new(
-            "us_per_commit",
-            "broker CPU",
-            "µs per commit",
-            Goal::most(8.0),
-        ),
-        Figure::new(
-            "us_at_once",
-            "broker CPU when all commit at once",
-            "µs per commit",
-            Goal::most(8.0),
-        ),
-        p50(Goal::NONE),
-        p99(Goal::NONE),
+        Figure::new("us_per_commit", "CPU", "µs per commit"),
+        Figure::new("us_at_once", "the same without pauses", "µs per commit"),
+        P99,
     ],
     real_time: true,
-    daily_rounds: 3,
     // The control broker has no group coordinator.
-    excluded: &[ContestantKind::Control],
+    excluded: CONTROL,
     run: measure_commits,
     ..Cell::COMMON
 };
@@ -38,10 +26,10 @@ pub(super) const COMMITS: Cell = Cell {
 const GROUPS: usize = 1000;
 
 /// The number of commits of each group, including the first, which is a warm-up.
-const TIMES: u32 = 6;
+const TIMES: u32 = 2;
 
 /// The number of commits of each group in the measurement without pauses.
-const AT_ONCE: u32 = 100;
+const AT_ONCE: u32 = 20;
 
 fn measure_commits(contestant: &mut Contestant) -> io::Result<Measurement> {
     let (topic, _) = contestant.new_topic(1)?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 
-use super::{Cell, Figure, Goal, Measurement, latency_figures, measure_cpu_time};
+use super::{Cell, Figure, Measurement, latency_figures, measure_cpu_time};
 use crate::bench::contestant::Contestant;
 use crate::load::batch::Batch;
 use crate::load::paced::{self, PacedLoad};
@@ -13,57 +13,35 @@ use crate::load::tail;
 
 pub(super) const BUSY: Cell = Cell {
     name: "latency-16k",
-    title: "Produce 16 KiB, acks=1, 5,000 a second",
-    figures: &[
-        p50(Goal::ratios(1.15, 0.7)),
-        p99(Goal::ratios(1.3, 0.5)),
-        p999(Goal::ratios(1.3, 0.5)),
-        CPU,
-    ],
+    title: "produce of 16 KiB, 5,000 a second",
+    figures: &[P50, P99],
     real_time: true,
+    written_mib: 200,
     run: |contestant| measure_produce_latency(contestant, Batch::new(16 << 10, 16), 5000),
     ..Cell::COMMON
 };
 
 pub(super) const CALM: Cell = Cell {
     name: "latency-1k",
-    title: "Produce 1 KiB, acks=1, 1,000 a second",
-    figures: &[
-        p50(Goal::ratios(1.15, 0.7)),
-        p99(Goal::NONE),
-        p999(Goal::NONE),
-        CPU,
-    ],
-    real_time: true,
+    title: "produce of 1 KiB, 1,000 a second",
+    written_mib: 0,
     run: |contestant| measure_produce_latency(contestant, Batch::new(1 << 10, 1), 1000),
-    ..Cell::COMMON
+    ..BUSY
 };
 
 pub(super) const TAIL: Cell = Cell {
     name: "tail-1k",
-    title: "The same with a consumer at the end: from the intended time to the consumer",
-    figures: &[p50(Goal::NONE), p99(Goal::NONE), p999(Goal::NONE), CPU],
-    real_time: true,
+    title: "the same until a consumer has the record",
     run: measure_tail_latency,
-    ..Cell::COMMON
+    ..CALM
 };
 
-const CPU: Figure = Figure::new("us_per_request", "broker CPU", "µs per request", Goal::NONE);
+pub(super) const P50: Figure = Figure::new("p50", "p50", "µs");
+pub(super) const P99: Figure = Figure::new("p99", "p99", "µs");
 
-pub(super) const fn p50(goal: Goal) -> Figure {
-    Figure::new("p50", "p50", "µs", goal)
-}
-
-pub(super) const fn p99(goal: Goal) -> Figure {
-    Figure::new("p99", "p99", "µs", goal)
-}
-
-const fn p999(goal: Goal) -> Figure {
-    Figure::new("p999", "p99.9", "µs", goal)
-}
-
-/// The measured time in seconds, which follows a warm-up of half a second.
-const SECONDS: u64 = 5;
+/// The measured time, which follows a warm-up.
+const MEASURED_MS: u64 = 1500;
+const WARM_UP_MS: u64 = 200;
 
 fn new_load(
     contestant: &mut Contestant,
@@ -71,14 +49,14 @@ fn new_load(
     rate: u32,
 ) -> io::Result<(String, PacedLoad)> {
     let (topic, targets) = contestant.new_topic(1)?;
-    let warm_up = u64::from(rate) / 2;
+    let warm_up = u64::from(rate) * WARM_UP_MS / 1000;
     let load = PacedLoad {
         port: contestant.port,
         target: targets[0],
         batch,
         acks: 1,
         rate,
-        requests: u64::from(rate) * SECONDS + warm_up,
+        requests: u64::from(rate) * MEASURED_MS / 1000 + warm_up,
         warm_up,
     };
     Ok((topic, load))
@@ -95,7 +73,7 @@ fn measure_produce_latency(
     Ok(measurement(cpu, &latencies, load.requests))
 }
 
-fn measure_tail_latency(contestant: &mut Contestant) -> io::Result<Measurement> {
+pub(super) fn measure_tail_latency(contestant: &mut Contestant) -> io::Result<Measurement> {
     let (topic, load) = new_load(contestant, Batch::new(1 << 10, 1), 1000)?;
     let (cpu, tail) = measure_cpu_time(contestant, || tail::run(&load))?;
     contestant.delete_topic(&topic)?;

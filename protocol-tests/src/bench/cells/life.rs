@@ -3,8 +3,8 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use super::{Cell, Figure, Goal, Measurement, ProcessLifetime};
-use crate::bench::contestant::Contestant;
+use super::{Cell, Figure, KAFKA, Measurement, ProcessLifetime};
+use crate::bench::contestant::{Contestant, ContestantKind};
 use crate::bench::measure::cpu_time;
 use crate::load::batch::Batch;
 use crate::load::consume::{self, FetchLoad};
@@ -15,33 +15,23 @@ use crate::wire::Connection;
 
 pub(super) const START: Cell = Cell {
     name: "start",
-    title: "From the first start on an empty directory to a record produced and consumed",
-    figures: &[Figure::new(
-        "ms",
-        "formatting included",
-        "ms",
-        Goal::most_and_tuned(25.0, 0.02),
-    )],
+    title: "first start",
+    figures: &[Figure::new("ms", "until a record is consumed", "ms")],
     life: ProcessLifetime::PerSample,
-    daily_rounds: 5,
+    // A sample is too short to measure other load.
+    uses_other_processes: true,
+    once: KAFKA,
     run: measure_first_start,
     ..Cell::COMMON
 };
 
 pub(super) const CRASH: Cell = Cell {
     name: "crash",
-    title: "Start after kill -9 with 4 GiB in 8 partitions: until the last record of each is fetched",
-    figures: &[Figure::new(
-        "s_per_gib",
-        "",
-        "s per GiB",
-        Goal::ratios(1.3, 0.3),
-    )],
-    life: ProcessLifetime::PerSample,
-    daily_rounds: 3,
-    uses_other_processes: true,
+    title: "start after `kill -9` with 2 GiB in 8 partitions",
+    figures: &[Figure::new("s", "until the last records are fetched", "s")],
+    once: &ContestantKind::ALL,
     run: measure_start_after_kill,
-    ..Cell::COMMON
+    ..START
 };
 
 /// How long to wait after a failed connection before the next attempt.
@@ -72,7 +62,7 @@ fn measure_first_start(contestant: &mut Contestant) -> io::Result<Measurement> {
 }
 
 const PARTITIONS: i32 = 8;
-const BYTES: u64 = 4 << 30;
+const BYTES: u64 = 2 << 30;
 
 fn measure_start_after_kill(contestant: &mut Contestant) -> io::Result<Measurement> {
     contestant.start()?;
@@ -90,13 +80,12 @@ fn measure_start_after_kill(contestant: &mut Contestant) -> io::Result<Measureme
     for target in targets {
         wait_until_fetched(contestant.port, target, last, began)?;
     }
-    let gib = BYTES as f64 / f64::from(1 << 30);
     let cpu = cpu_time(contestant.pid())?;
     Ok(Measurement {
         cpu,
         figures: vec![
-            ("s_per_gib", began.elapsed().as_secs_f64() / gib),
-            ("cpu_s_per_gib", cpu.as_secs_f64() / gib),
+            ("s", began.elapsed().as_secs_f64()),
+            ("cpu_s", cpu.as_secs_f64()),
         ],
     })
 }

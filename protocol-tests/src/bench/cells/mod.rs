@@ -4,22 +4,26 @@
 mod calls;
 mod clients;
 mod cluster;
+mod compressed;
+mod concurrency;
 mod fetch;
 mod footprint;
 mod groups;
 mod latency;
 mod life;
+mod partitions;
 mod produce;
+mod replay;
 mod tls;
 mod transactions;
 
 use std::io;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hdrhistogram::Histogram;
 
 use super::contestant::{Contestant, ContestantKind};
-use super::measure::cpu_time;
+use super::measure::working_cpu_time;
 use crate::load::LoadTotals;
 
 /// Whether all samples of a contestant use the same broker process.
@@ -40,16 +44,20 @@ pub struct Cell {
     pub life: ProcessLifetime,
     /// Whether broker and load generator run with real-time priority, if that is allowed.
     pub real_time: bool,
-    /// The number of rounds in a daily run; all cells together take half an hour.
-    pub daily_rounds: usize,
+    /// How much a sample writes to files. So much memory is touched before it.
+    pub written_mib: u64,
     /// Whether the figures are counts that other load on the machine does not change.
     pub is_unaffected_by_noise: bool,
     /// Whether other processes do part of the work, so that their CPU time is no noise.
     pub uses_other_processes: bool,
-    /// Whether the contestants need a listener with TLS, which an earlier build may not support.
+    /// Whether the contestants need a listener with TLS.
     pub uses_tls: bool,
-    /// The contestants that cannot run this cell.
+    /// Whether the build of `cargo build --release` takes part, to compare its first figure.
+    pub compares_release: bool,
+    /// The contestants that cannot run this cell, or would need minutes.
     pub excluded: &'static [ContestantKind],
+    /// The contestants that take part in the first round only, because their sample takes long.
+    pub once: &'static [ContestantKind],
     pub run: fn(&mut Contestant) -> io::Result<Measurement>,
 }
 
@@ -61,78 +69,71 @@ impl Cell {
         figures: &[],
         life: ProcessLifetime::Shared,
         real_time: false,
-        daily_rounds: 4,
+        written_mib: 0,
         is_unaffected_by_noise: false,
         uses_other_processes: false,
         uses_tls: false,
+        compares_release: false,
         excluded: &[],
+        once: &[],
         run: |_| unreachable!("each cell has a function"),
     };
+
+    /// Returns whether a contestant takes a sample in a round. Rounds count from 1.
+    pub fn includes(&self, kind: ContestantKind, round: u64) -> bool {
+        !self.excluded.contains(&kind)
+            && (kind != ContestantKind::Release || self.compares_release)
+            && (round == 1 || !self.once.contains(&kind))
+    }
 }
 
-/// A figure of a sample and its goal. Lower is better unless the goal says otherwise.
+const CONTROL: &[ContestantKind] = &[ContestantKind::Control];
+const KAFKA: &[ContestantKind] = &[ContestantKind::KafkaTuned, ContestantKind::Kafka];
+const NOT_BARNABAS: &[ContestantKind] = &[
+    ContestantKind::KafkaTuned,
+    ContestantKind::Kafka,
+    ContestantKind::Control,
+];
+
+/// A figure of a sample that the table shows. Lower is better unless the unit is a rate.
 pub struct Figure {
     pub key: &'static str,
     pub title: &'static str,
     pub unit: &'static str,
-    pub goal: Goal,
+    pub goal: Option<Goal>,
 }
 
 impl Figure {
-    const fn new(key: &'static str, title: &'static str, unit: &'static str, goal: Goal) -> Self {
+    const fn new(key: &'static str, title: &'static str, unit: &'static str) -> Self {
         Self {
             key,
             title,
             unit,
-            goal,
+            goal: None,
         }
+    }
+
+    const fn goal(mut self, goal: Goal) -> Self {
+        self.goal = Some(goal);
+        self
+    }
+
+    pub fn is_rate(&self) -> bool {
+        self.unit.ends_with("/s")
     }
 }
 
-/// The limits that a figure of Barnabas has to meet.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Goal {
-    /// The maximum ratio to the control broker.
-    pub max_control_ratio: Option<f64>,
-    /// The maximum ratio to the tuned Apache Kafka.
-    pub max_tuned_ratio: Option<f64>,
-    /// The maximum value, in the unit of the figure.
-    pub max_value: Option<f64>,
-    /// More is better: the ratio to the tuned Apache Kafka must reach 1, within its error.
-    pub not_below_tuned: bool,
+/// The upper limit for a figure of Barnabas.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Goal {
+    /// In the unit of the figure.
+    AtMost(f64),
+    /// As a ratio to the control broker.
+    TimesControl(f64),
 }
 
-impl Goal {
-    const NONE: Self = Self {
-        max_control_ratio: None,
-        max_tuned_ratio: None,
-        max_value: None,
-        not_below_tuned: false,
-    };
-
-    const fn ratios(control: f64, tuned: f64) -> Self {
-        Self {
-            max_control_ratio: Some(control),
-            max_tuned_ratio: Some(tuned),
-            ..Self::NONE
-        }
-    }
-
-    const fn most(most: f64) -> Self {
-        Self {
-            max_value: Some(most),
-            ..Self::NONE
-        }
-    }
-
-    const fn most_and_tuned(most: f64, tuned: f64) -> Self {
-        Self {
-            max_value: Some(most),
-            max_tuned_ratio: Some(tuned),
-            ..Self::NONE
-        }
-    }
-}
+/// The most that the build of `cargo build --release` may cost, as a ratio to the measured one.
+pub const RELEASE_RATIO_MAX: f64 = 1.1;
 
 /// The figures of one sample.
 pub struct Measurement {
@@ -140,13 +141,21 @@ pub struct Measurement {
     pub figures: Vec<(&'static str, f64)>,
 }
 
+impl Measurement {
+    fn figure(&self, key: &str) -> f64 {
+        let found = self.figures.iter().find(|(name, _)| *name == key);
+        found.expect("the cell measures this figure").1
+    }
+}
+
 fn measure_cpu_time<T>(
     contestant: &Contestant,
     work: impl FnOnce() -> io::Result<T>,
 ) -> io::Result<(Duration, T)> {
-    let before = cpu_time(contestant.pid())?;
+    let pids = [contestant.pid()];
+    let before = working_cpu_time(&pids)?;
     let result = work()?;
-    Ok((cpu_time(contestant.pid())?.saturating_sub(before), result))
+    Ok((working_cpu_time(&pids)?.saturating_sub(before), result))
 }
 
 fn throughput(cpu: Duration, totals: &LoadTotals) -> Measurement {
@@ -157,6 +166,10 @@ fn throughput(cpu: Duration, totals: &LoadTotals) -> Measurement {
             ("s_per_gb", spent / gigabytes),
             ("us_per_request", spent * 1e6 / totals.requests as f64),
             ("gb_per_s", gigabytes / totals.elapsed.as_secs_f64()),
+            (
+                "per_s",
+                totals.requests as f64 / totals.elapsed.as_secs_f64(),
+            ),
         ],
     }
 }
@@ -177,44 +190,45 @@ pub const ALL: &[Cell] = &[
     produce::LARGE,
     produce::MIDDLE,
     produce::SMALL,
+    compressed::LZ4,
+    compressed::ZSTD,
+    concurrency::CLIENTS,
+    concurrency::CORES,
     fetch::LARGE,
     fetch::SMALL,
     fetch::BEHIND,
+    tls::FETCH,
+    tls::PRODUCE,
+    tls::HANDSHAKES,
+    tls::MEMORY,
     latency::BUSY,
     latency::CALM,
     latency::TAIL,
+    replay::REPLAY,
     groups::COMMITS,
     transactions::SMALL,
     transactions::LARGE,
     transactions::FETCH,
+    clients::LIBRDKAFKA,
+    clients::JAVA,
     calls::CALLS,
     footprint::MEMORY,
     footprint::IDLE,
     life::START,
     life::CRASH,
-    clients::LIBRDKAFKA,
-    clients::JAVA,
-    tls::FETCH,
-    tls::PRODUCE,
-    tls::HANDSHAKES,
-    tls::MEMORY,
     cluster::CLUSTER,
+    partitions::CLUSTER,
+    partitions::NODE,
 ];
 
 pub fn cell_by_name(name: &str) -> Option<&'static Cell> {
     ALL.iter().find(|cell| cell.name == name)
 }
 
-/// Runs Produce and Fetch requests for this long, so that a Java virtual machine compiles its code.
-pub fn warm_up(contestant: &mut Contestant, span: Duration) -> io::Result<()> {
-    let end = Instant::now() + span;
-    loop {
-        produce::warm_up(contestant)?;
-        fetch::warm_up(contestant)?;
-        if Instant::now() > end {
-            return Ok(());
-        }
-    }
+/// Runs Produce and Fetch requests of all sizes for about a second.
+pub fn warm_up(contestant: &mut Contestant) -> io::Result<()> {
+    produce::warm_up(contestant)?;
+    fetch::warm_up(contestant)
 }
 
 #[cfg(test)]

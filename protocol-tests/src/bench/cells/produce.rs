@@ -13,39 +13,36 @@ use crate::load::produce::{self, ProduceLoad};
 
 pub(super) const LARGE: Cell = Cell {
     name: "produce-256k",
-    title: "Produce, requests of 256 KiB, 4 in flight",
-    figures: &[cpu_per_gb(Goal::ratios(1.3, 0.55)), THROUGHPUT],
+    title: "produce, requests of 256 KiB, 4 in flight",
+    figures: &[CPU_PER_GB.goal(Goal::TimesControl(1.1)), THROUGHPUT],
+    compares_release: true,
+    written_mib: 750,
     run: |contestant| measure_produce(contestant, RequestSize::Large, None),
     ..Cell::COMMON
 };
 
 pub(super) const MIDDLE: Cell = Cell {
     name: "produce-16k",
-    title: "Produce, requests of 16 KiB, 5 in flight",
-    figures: &[cpu_per_gb(Goal::ratios(1.3, 0.3)), THROUGHPUT],
+    title: "the same of 16 KiB, 5 in flight",
+    figures: &[CPU_PER_GB.goal(Goal::TimesControl(1.1))],
+    written_mib: 400,
     run: |contestant| measure_middle(contestant, None),
-    ..Cell::COMMON
+    ..LARGE
 };
 
 pub(super) const SMALL: Cell = Cell {
     name: "produce-1k",
-    title: "Produce, requests of 1 KiB, 32 in flight",
-    figures: &[Figure::new(
-        "us_per_request",
-        "broker CPU",
-        "µs per request",
-        Goal::ratios(1.3, 0.15),
-    )],
+    title: "the same of 1 KiB, 32 in flight",
+    figures: &[
+        Figure::new("us_per_request", "CPU", "µs per request").goal(Goal::TimesControl(1.25))
+    ],
+    written_mib: 100,
     run: |contestant| measure_produce(contestant, RequestSize::Small, None),
-    ..Cell::COMMON
+    ..LARGE
 };
 
-pub(super) const THROUGHPUT: Figure =
-    Figure::new("gb_per_s", "throughput beside it", "GB/s", Goal::NONE);
-
-pub(super) const fn cpu_per_gb(goal: Goal) -> Figure {
-    Figure::new("s_per_gb", "broker CPU", "s per GB", goal)
-}
+pub(super) const CPU_PER_GB: Figure = Figure::new("s_per_gb", "CPU", "s per GB");
+pub(super) const THROUGHPUT: Figure = Figure::new("gb_per_s", "throughput", "GB/s");
 
 #[derive(Clone, Copy)]
 enum RequestSize {
@@ -57,7 +54,7 @@ enum RequestSize {
 impl RequestSize {
     fn load(self, port: u16, targets: Vec<TopicIdPartition>) -> ProduceLoad {
         let (batch, depth, requests) = match self {
-            Self::Large => (Batch::new(256 << 10, 256), 4, 4000),
+            Self::Large => (Batch::new(256 << 10, 256), 4, 3000),
             Self::Middle => (Batch::new(16 << 10, 16), 5, 25_000),
             Self::Small => (Batch::new(1 << 10, 1), 32, 60_000),
         };
@@ -88,9 +85,14 @@ fn measure_produce(
 
 pub(super) fn warm_up(contestant: &mut Contestant) -> io::Result<()> {
     let (topic, targets) = contestant.new_topic(1)?;
-    for size in [RequestSize::Large, RequestSize::Middle, RequestSize::Small] {
+    // A compiler counts calls, so most of the requests are small.
+    for (size, requests) in [
+        (RequestSize::Large, 100),
+        (RequestSize::Middle, 2000),
+        (RequestSize::Small, 30_000),
+    ] {
         let mut load = size.load(contestant.port, targets.clone());
-        load.requests /= 4;
+        load.requests = requests;
         produce::run(&load)?;
     }
     contestant.delete_topic(&topic)

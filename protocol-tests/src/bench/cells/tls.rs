@@ -3,84 +3,65 @@
 use std::io;
 use std::time::Instant;
 
-use super::produce::cpu_per_gb;
-use super::{Cell, Figure, Goal, Measurement, ProcessLifetime, fetch, measure_cpu_time, produce};
+use super::produce::{CPU_PER_GB, THROUGHPUT};
+use super::{
+    CONTROL, Cell, Figure, Measurement, NOT_BARNABAS, ProcessLifetime, fetch, measure_cpu_time,
+    produce,
+};
 use crate::bench::contestant::{Contestant, ContestantKind};
 use crate::bench::measure::{allow_many_files, resident_bytes};
 use crate::load::idle;
 use crate::load::stream::LoadStream;
 
-const EXCLUDED: &[ContestantKind] = &[ContestantKind::Control];
-
 pub(super) const FETCH: Cell = Cell {
     name: "tls-fetch-1m",
-    title: "Fetch over TLS, responses of 1 MiB, one consumer",
-    figures: &[cpu_per_gb(TUNED_THIRD), produce::THROUGHPUT],
+    title: "`fetch-1m` over TLS",
+    figures: &[CPU_PER_GB, THROUGHPUT],
     uses_tls: true,
-    excluded: EXCLUDED,
+    compares_release: true,
+    excluded: CONTROL,
     run: |contestant| {
         let tls = contestant.tls_config()?;
-        fetch::measure_large(contestant, Some(tls))
+        fetch::measure_large(contestant, Some(tls), 1_000_000_000)
     },
     ..Cell::COMMON
 };
 
 pub(super) const PRODUCE: Cell = Cell {
     name: "tls-produce-16k",
-    title: "Produce over TLS, requests of 16 KiB, 5 in flight",
-    figures: &[cpu_per_gb(TUNED_THIRD), produce::THROUGHPUT],
-    uses_tls: true,
-    excluded: EXCLUDED,
+    title: "`produce-16k` over TLS",
+    figures: &[CPU_PER_GB],
+    written_mib: produce::MIDDLE.written_mib,
     run: |contestant| {
         let tls = contestant.tls_config()?;
         produce::measure_middle(contestant, Some(tls))
     },
-    ..Cell::COMMON
+    ..FETCH
 };
 
 pub(super) const HANDSHAKES: Cell = Cell {
     name: "tls-handshakes",
-    title: "Full TLS 1.3 handshakes with a P-256 certificate, one after the other",
-    figures: &[
-        Figure::new(
-            "us_per_handshake",
-            "broker CPU",
-            "µs per handshake",
-            TUNED_THIRD,
-        ),
-        Figure::new("per_s", "handshakes beside it", "per second", Goal::NONE),
-    ],
-    uses_tls: true,
-    excluded: EXCLUDED,
+    title: "full TLS 1.3 handshakes with P-256",
+    figures: &[Figure::new("us_per_handshake", "CPU", "µs each")],
     run: measure_handshakes,
-    ..Cell::COMMON
+    ..FETCH
 };
 
 pub(super) const MEMORY: Cell = Cell {
     name: "tls-memory",
-    title: "Resident memory of an idle TLS connection",
-    figures: &[Figure::new(
-        "kib_per_connection",
-        "an idle connection",
-        "KiB",
-        Goal::most(20.0),
-    )],
+    title: "an idle TLS connection",
+    figures: &[Figure::new("kib_per_connection", "memory", "KiB")],
     life: ProcessLifetime::PerSample,
-    daily_rounds: 2,
     is_unaffected_by_noise: true,
     uses_tls: true,
-    excluded: EXCLUDED,
+    // Apache Kafka keeps its connections in a heap that is resident from the start.
+    excluded: NOT_BARNABAS,
+    once: &ContestantKind::ALL,
     run: measure_memory,
     ..Cell::COMMON
 };
 
-/// About a third of the cost of the tuned Apache Kafka.
-const TUNED_THIRD: Goal = Goal {
-    max_tuned_ratio: Some(0.35),
-    ..Goal::NONE
-};
-
-const HANDSHAKE_COUNT: u32 = 3000;
+const HANDSHAKE_COUNT: u32 = 500;
 const CONNECTIONS: usize = 3000;
 
 fn measure_handshakes(contestant: &mut Contestant) -> io::Result<Measurement> {

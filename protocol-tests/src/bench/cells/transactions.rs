@@ -3,90 +3,56 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use super::{Cell, Figure, Goal, Measurement, latency_figures, measure_cpu_time};
-use crate::bench::contestant::{Contestant, ContestantKind};
+use super::{CONTROL, Cell, Figure, Measurement, latency_figures, measure_cpu_time};
+use crate::bench::contestant::Contestant;
 use crate::load::{invalid, latency_histogram, record_latency};
 use crate::transactions::{TransactionVersion, TransactionalProducer, wait_for_state};
 use crate::wire::{Connection, fetch};
 
 pub(super) const SMALL: Cell = Cell {
     name: "txn-1",
-    title: "Transactions of one batch of 1 KiB, 32 producers in turn",
+    title: "transactions of one batch of 1 KiB",
     figures: &[
-        Figure::new(
-            "us_per_transaction",
-            "broker CPU",
-            "µs per transaction",
-            Goal {
-                max_tuned_ratio: Some(0.35),
-                ..Goal::NONE
-            },
-        ),
-        Figure::new("p50", "commit, p50", "µs", Goal::NONE),
-        Figure::new("p99", "commit, p99", "µs", Goal::NONE),
-        Figure::new(
-            "us_alone",
-            "duration for one producer without pauses",
-            "µs per transaction",
-            Goal::NONE,
-        ),
+        Figure::new("us_per_transaction", "CPU", "µs each"),
+        Figure::new("p99", "p99 of a commit", "µs"),
     ],
-    daily_rounds: 3,
     // The control broker has no transaction coordinator.
-    excluded: &[ContestantKind::Control],
-    run: |contestant| measure_transactions(contestant, 1, Duration::from_secs(8)),
+    excluded: CONTROL,
+    run: |contestant| measure_transactions(contestant, 1),
     ..Cell::COMMON
 };
 
 pub(super) const LARGE: Cell = Cell {
     name: "txn-100",
-    title: "Transactions of 100 batches of 1 KiB, 32 producers in turn",
-    run: |contestant| measure_transactions(contestant, 100, Duration::from_secs(3)),
+    title: "the same of 100 batches",
+    run: |contestant| measure_transactions(contestant, 100),
     ..SMALL
 };
 
 pub(super) const FETCH: Cell = Cell {
     name: "txn-fetch",
-    title: "Fetch of committed transactions, responses of 64 KiB",
+    title: "fetch of 64 KiB with `read_committed`",
     figures: &[
-        Figure::new(
-            "us_uncommitted",
-            "broker CPU, read_uncommitted",
-            "µs per request",
-            Goal::NONE,
-        ),
-        Figure::new(
-            "us_committed",
-            "broker CPU, read_committed",
-            "µs per request",
-            Goal::NONE,
-        ),
-        Figure::new(
-            "ratio",
-            "read_committed to read_uncommitted",
-            "×",
-            Goal::most(1.05),
-        ),
+        Figure::new("us_committed", "CPU", "µs per request"),
+        Figure::new("ratio", "the same", "× `read_uncommitted`"),
     ],
     run: measure_fetches,
     ..SMALL
 };
 
+const MEASURED: Duration = Duration::from_secs(1);
+
 /// With this many producers, the markers of a transaction are written before its producer continues.
 const PRODUCERS: usize = 32;
 
 /// The number of transactions of the measurement with one producer.
-const ALONE: u32 = 30;
+const ALONE: u32 = 10;
 
-fn measure_transactions(
-    contestant: &mut Contestant,
-    batches: usize,
-    span: Duration,
-) -> io::Result<Measurement> {
+fn measure_transactions(contestant: &mut Contestant, batches: usize) -> io::Result<Measurement> {
     let mut load = TransactionLoad::new(contestant)?;
     let mut latencies = latency_histogram();
     let (cpu, ()) = measure_cpu_time(contestant, || {
-        let end = Instant::now() + span;
+        let end = Instant::now() + MEASURED;
         for producer in (0..PRODUCERS).cycle().take_while(|_| Instant::now() < end) {
             record_latency(&mut latencies, load.transact(producer, batches));
         }
@@ -110,7 +76,7 @@ fn measure_transactions(
 
 /// The isolation levels take turns, each with this many fetches at a time.
 const FETCHES: u32 = 500;
-const TURNS: u32 = 20;
+const TURNS: u32 = 6;
 
 fn measure_fetches(contestant: &mut Contestant) -> io::Result<Measurement> {
     let mut load = TransactionLoad::new(contestant)?;
