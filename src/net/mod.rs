@@ -16,8 +16,7 @@
 //! - `handshake`: the TLS handshake of a new connection, and why it fails.
 //! - `tls`: encrypts and decrypts the records of a connection.
 //! - `tls_writer`: `writer` with TLS.
-//! - `tls_records`: the records of TLS 1.3, encrypted in place.
-//! - `tls_buffer`: their memory.
+//! - `tls_buffer`: the memory of encrypted records.
 
 mod address_quotas;
 pub(crate) mod authenticate;
@@ -33,7 +32,6 @@ mod send;
 pub(crate) mod stats;
 mod tls;
 mod tls_buffer;
-mod tls_records;
 mod tls_writer;
 mod transport;
 mod writer;

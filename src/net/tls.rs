@@ -4,7 +4,6 @@
 //! All connections of a thread share large buffers. A connection has memory of its own only for an
 //! incomplete record, and for records that the socket has not accepted yet. This is the unbuffered
 //! API of rustls, since its other connections read 4 KiB at a time and keep a buffer while idle.
-//! With TLS 1.3, a [`RecordLayer`] takes over from rustls after the first response.
 
 use std::cell::RefCell;
 use std::io::{self, IoSlice};
@@ -15,10 +14,9 @@ use bytes::{Buf, BufMut, BytesMut};
 use rustls::pki_types::CertificateDer;
 use rustls::server::UnbufferedServerConnection;
 use rustls::unbuffered::{ConnectionState, EncodeError, EncryptError, InsufficientSizeError};
-use rustls::{AlertDescription, Error, ProtocolVersion, ServerConfig};
+use rustls::{Error, ServerConfig};
 
-use super::tls_buffer::{DATA_OFFSET, Output, Slots};
-use super::tls_records::{self, Received, RecordLayer};
+use super::tls_buffer::{DATA_OFFSET, Output};
 use super::writer::OnProgress;
 use crate::os::net::TcpStream;
 use crate::os::socket;
@@ -41,7 +39,8 @@ thread_local! {
 
 /// One TLS connection, without its socket.
 pub(super) struct TlsConnection {
-    state: State,
+    /// Nothing after an error, which ends the connection.
+    rustls: Option<UnbufferedServerConnection>,
     /// Received bytes that were not processed: an incomplete record, unless `has_more_records`.
     received: Vec<u8>,
     /// Whether `received` may contain complete records, because the reader had no more space.
@@ -51,14 +50,6 @@ pub(super) struct TlsConnection {
     /// Encrypted records that the socket has not accepted yet.
     unsent: BytesMut,
     is_closed_by_client: bool,
-}
-
-/// What encrypts and decrypts records: `Rustls` → `InPlace`, and either → `Failed`.
-enum State {
-    Rustls(Box<UnbufferedServerConnection>),
-    InPlace(Box<RecordLayer>),
-    /// An error has ended the connection.
-    Failed,
 }
 
 /// What rustls has to encrypt, if anything.
@@ -73,7 +64,7 @@ impl TlsConnection {
     /// Creates a connection that waits for the first message of the client.
     pub(super) fn new(config: Arc<ServerConfig>) -> Result<Self, Error> {
         Ok(Self {
-            state: State::Rustls(Box::new(UnbufferedServerConnection::new(config)?)),
+            rustls: Some(UnbufferedServerConnection::new(config)?),
             received: Vec::new(),
             has_more_records: false,
             decrypted: BytesMut::new(),
@@ -83,15 +74,12 @@ impl TlsConnection {
     }
 
     pub(super) fn is_handshaking(&self) -> bool {
-        matches!(&self.state, State::Rustls(rustls) if rustls.is_handshaking())
+        self.rustls.as_ref().is_some_and(|it| it.is_handshaking())
     }
 
-    /// The certificates of the client, its own first, between the handshake and the first response.
+    /// The certificates of the client, its own first.
     pub(super) fn client_certificates(&self) -> Option<&[CertificateDer<'static>]> {
-        match &self.state {
-            State::Rustls(rustls) => rustls.peer_certificates(),
-            State::InPlace(_) | State::Failed => None,
-        }
+        self.rustls.as_ref()?.peer_certificates()
     }
 
     /// Receives the next messages of the handshake. Returns the number of bytes, 0 at the end of the
@@ -176,7 +164,8 @@ impl TlsConnection {
                 len += count;
             }
             let (done, processed) = OUTPUT.with_borrow_mut(|output| {
-                let processed = self.decrypt(&mut buffer[..len], output, on_data);
+                let processed =
+                    self.process(&mut buffer[..len], output, Outgoing::Nothing, on_data);
                 self.unsent.extend_from_slice(output.take());
                 processed
             });
@@ -195,80 +184,24 @@ impl TlsConnection {
         })
     }
 
-    /// Decrypts the records in `input`. Returns how many of its bytes are not needed any more. After
-    /// an error, `output` contains the alert for the client.
-    fn decrypt(
-        &mut self,
-        input: &mut [u8],
-        output: &mut Output,
-        on_data: &mut dyn FnMut(&[u8]) -> bool,
-    ) -> (usize, Result<(), Error>) {
-        let State::InPlace(records) = &mut self.state else {
-            return self.process_with_rustls(input, output, Outgoing::Nothing, on_data);
-        };
-        let mut done = 0;
-        while !self.has_more_records {
-            match records.decrypt(&mut input[done..]) {
-                Ok(None) => break,
-                Ok(Some((size, Received::Data(data)))) => {
-                    done += size;
-                    self.has_more_records = !on_data(data);
-                }
-                Ok(Some((_, Received::CloseNotify))) => {
-                    self.is_closed_by_client = true;
-                    return (input.len(), Ok(()));
-                }
-                Err(error) => {
-                    if let Some(alert) = tls_records::alert_for(&error) {
-                        // The first error is the cause, also if the alert fails.
-                        let _ = records.append_alert(output, alert);
-                    }
-                    return (input.len(), Err(error));
-                }
-            }
-        }
-        (done, Ok(()))
-    }
-
     /// Encrypts up to `len` bytes, which `fill` writes; it returns their number. Sends as much as the
     /// socket accepts at once; the rest is unsent. All earlier records must have been sent.
     pub(super) fn send(
         &mut self,
         stream: &TcpStream,
         len: usize,
-        fill: impl FnOnce(Slots<'_>) -> usize,
+        fill: impl FnOnce(&mut [u8]) -> usize,
     ) -> io::Result<()> {
         self.encrypt_and_send(stream, |tls, output| {
-            if let State::InPlace(records) = &mut tls.state {
-                return records.append_data(output, len, fill);
-            }
             DATA.with_borrow_mut(|buffer| {
                 buffer.resize(buffer.len().max(DATA_OFFSET + len), 0);
-                let data = &mut buffer[DATA_OFFSET..];
-                let filled = fill(Slots::new(data, 0));
-                if filled == 0 {
-                    return Ok(());
+                let data = &mut buffer[DATA_OFFSET..][..len];
+                match fill(data) {
+                    0 => Ok(()),
+                    filled => tls.encrypt(output, Outgoing::Data(&data[..filled])),
                 }
-                tls.encrypt_with_rustls(output, Outgoing::Data(&data[..filled]))?;
-                tls.take_over_records()
             })
         })
-    }
-
-    /// Replaces rustls if it has no part of a message. It must just have encrypted data, since it
-    /// holds its answer to a KeyUpdate back until then.
-    fn take_over_records(&mut self) -> Result<(), Error> {
-        self.state = match mem::replace(&mut self.state, State::Failed) {
-            State::Rustls(rustls)
-                if rustls.protocol_version() == Some(ProtocolVersion::TLSv1_3)
-                    && self.received.is_empty()
-                    && !rustls.wants_write() =>
-            {
-                State::InPlace(Box::new(RecordLayer::take_over(*rustls)?))
-            }
-            state @ (State::Rustls(_) | State::InPlace(_) | State::Failed) => state,
-        };
-        Ok(())
     }
 
     /// Informs the client that no more data follows, unless the socket is full or closed.
@@ -276,10 +209,7 @@ impl TlsConnection {
         if self.unsent.is_empty() {
             // To a client that is gone, nothing has to be sent.
             let _ = self.encrypt_and_send(stream, |tls, output| {
-                if let State::InPlace(records) = &mut tls.state {
-                    return records.append_alert(output, AlertDescription::CloseNotify);
-                }
-                tls.encrypt_with_rustls(output, Outgoing::CloseNotify)
+                tls.encrypt(output, Outgoing::CloseNotify)
             });
         }
     }
@@ -304,19 +234,14 @@ impl TlsConnection {
         })
     }
 
-    fn encrypt_with_rustls(
-        &mut self,
-        output: &mut Output,
-        outgoing: Outgoing<'_>,
-    ) -> Result<(), Error> {
+    fn encrypt(&mut self, output: &mut Output, outgoing: Outgoing<'_>) -> Result<(), Error> {
         // rustls needs the bytes that it has not finished with.
         let mut received = mem::take(&mut self.received);
         let mut decrypted = mem::take(&mut self.decrypted);
-        let (done, processed) =
-            self.process_with_rustls(&mut received, output, outgoing, &mut |data| {
-                decrypted.extend_from_slice(data);
-                true
-            });
+        let (done, processed) = self.process(&mut received, output, outgoing, &mut |data| {
+            decrypted.extend_from_slice(data);
+            true
+        });
         received.drain(..done);
         self.has_more_records &= !received.is_empty();
         (self.received, self.decrypted) = (received, decrypted);
@@ -324,14 +249,14 @@ impl TlsConnection {
     }
 
     fn fail(&mut self, error: Error) -> io::Error {
-        self.state = State::Failed;
+        self.rustls = None;
         io::Error::other(error)
     }
 
     fn check_not_failed(&self) -> io::Result<()> {
-        match self.state {
-            State::Failed => Err(io::ErrorKind::BrokenPipe.into()),
-            State::Rustls(_) | State::InPlace(_) => Ok(()),
+        match self.rustls {
+            None => Err(io::ErrorKind::BrokenPipe.into()),
+            Some(_) => Ok(()),
         }
     }
 
@@ -374,16 +299,17 @@ impl TlsConnection {
 
     /// Processes the records in `input`, then encrypts `outgoing`. Returns how many bytes of `input`
     /// are not needed any more. After an error, `output` contains the alert for the client.
-    fn process_with_rustls(
+    fn process(
         &mut self,
         input: &mut [u8],
         output: &mut Output,
         outgoing: Outgoing<'_>,
         on_data: &mut dyn FnMut(&[u8]) -> bool,
     ) -> (usize, Result<(), Error>) {
-        let State::Rustls(rustls) = &mut self.state else {
-            unreachable!("the callers handle the other states");
-        };
+        let rustls = self
+            .rustls
+            .as_mut()
+            .expect("the callers check for a failure");
         let mut done = 0;
         let mut failure = None;
         loop {

@@ -83,7 +83,6 @@ async fn connected(
         .await
         .unwrap();
     assert_eq!(client.read_u8().await.unwrap(), b'1');
-    assert_eq!(matches!(tls.state, State::InPlace(_)), version == &TLS13);
     (client, server, Transport::Tls(Box::new(tls)))
 }
 
@@ -339,7 +338,6 @@ async fn a_forged_record_ends_the_connection_with_an_alert() {
     assert!(transport.try_write(&server, &mut late).is_err());
 }
 
-/// The first KeyUpdate reaches rustls, the later ones its successor.
 #[tokio::test]
 async fn a_client_may_change_the_keys_before_each_request() {
     let (client, server) = connected_sockets().await;

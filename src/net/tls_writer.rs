@@ -1,11 +1,9 @@
 //! Sends the chunks of a response over TLS. File slices in the page cache are read directly into the
-//! records that are then encrypted; the blocking thread pool reads others first.
+//! buffer that rustls encrypts; the blocking thread pool reads others first.
 
-use std::io::{self, IoSliceMut};
-use std::ops::Range;
+use std::io;
 
 use super::tls::TlsConnection;
-use super::tls_buffer::{SLOT_BYTES, Slots};
 use super::writer::{self, OnProgress};
 use crate::os::net::TcpStream;
 use crate::os::page_cache;
@@ -14,7 +12,7 @@ use crate::protocol::chunk::{Chunk, Chunks, FileSlice};
 /// The most bytes that are encrypted before other connections of the thread have their turn. This is
 /// a multiple of the size of a record. A response with the default `max.partition.fetch.bytes` of
 /// consumers fits in with its header, which costs 10 % less CPU time than parts of 512 KiB.
-const ENCRYPTED_BYTES_MAX: usize = (1 << 20) + SLOT_BYTES;
+const ENCRYPTED_BYTES_MAX: usize = (1 << 20) + (16 << 10);
 
 /// Sends short chunks without waiting for the socket or the disk; returns whether all were sent. The
 /// rest stays in `chunks` and in the connection, for [`write_all`].
@@ -65,37 +63,33 @@ fn send_cached(
     chunks: &mut Chunks,
 ) -> io::Result<usize> {
     let len: usize = chunks.iter().map(Chunk::len).sum();
-    let len = len.min(ENCRYPTED_BYTES_MAX);
     let mut filled = 0;
-    tls.send(stream, len, |mut slots| {
-        for chunk in chunks.iter() {
-            let part = chunk.len().min(len - filled);
-            if filled == len || !copy_cached(chunk, &mut slots, filled..filled + part) {
-                break;
-            }
-            filled += part;
-        }
+    tls.send(stream, len.min(ENCRYPTED_BYTES_MAX), |buffer| {
+        filled = copy_cached(chunks, buffer);
         filled
     })?;
     writer::remove_sent(chunks, filled);
     Ok(filled)
 }
 
-/// Fills a range of the data with the beginning of a chunk, unless that needs the disk.
-fn copy_cached(chunk: &Chunk, slots: &mut Slots<'_>, range: Range<usize>) -> bool {
-    match chunk {
-        Chunk::Bytes(bytes) => {
-            slots.write(range.start, &bytes[..range.len()]);
-            true
+/// Copies the beginning of the chunks, up to a file slice that needs the disk. Returns its length.
+fn copy_cached(chunks: &[Chunk], buffer: &mut [u8]) -> usize {
+    let mut filled = 0;
+    for chunk in chunks {
+        let rest = &mut buffer[filled..];
+        let len = chunk.len().min(rest.len());
+        match chunk {
+            _ if rest.is_empty() => break,
+            Chunk::Bytes(bytes) => rest[..len].copy_from_slice(&bytes[..len]),
+            Chunk::File(slice) => {
+                if !page_cache::read_if_cached(&slice.file, slice.position, &mut rest[..len]) {
+                    break;
+                }
+            }
         }
-        Chunk::File(slice) => {
-            let mut parts = slots.parts(range.start, range.len());
-            let mut buffers: [_; ENCRYPTED_BYTES_MAX / SLOT_BYTES] =
-                std::array::from_fn(|_| IoSliceMut::new(parts.next().unwrap_or_default()));
-            let count = buffers.partition_point(|buffer| !buffer.is_empty());
-            page_cache::read_vectored_if_cached(&slice.file, slice.position, &mut buffers[..count])
-        }
+        filled += len;
     }
+    filled
 }
 
 /// Reads the beginning of the first file slice from the disk, and replaces it by its bytes.

@@ -5,7 +5,6 @@
 //! contiguous. If neither works, all data counts as not cached, and other threads read it.
 #![expect(unsafe_code, reason = "system calls that no crate wraps")]
 
-use std::io::IoSliceMut;
 use std::os::fd::{AsFd, AsRawFd};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -122,34 +121,29 @@ fn count_cached_pages(file: &impl AsFd, position: u64, len: u64) -> Option<u64> 
 
 /// Fills `buffer` if all of the data is in the page cache. Returns whether it was.
 pub(crate) fn read_if_cached(file: &impl AsFd, position: u64, buffer: &mut [u8]) -> bool {
-    read_vectored_if_cached(file, position, &mut [IoSliceMut::new(buffer)])
-}
-
-/// [`read_if_cached`] for several buffers, which are filled one after the other.
-pub(crate) fn read_vectored_if_cached(
-    file: &impl AsFd,
-    position: u64,
-    buffers: &mut [IoSliceMut<'_>],
-) -> bool {
-    let len: usize = buffers.iter().map(|buffer| buffer.len()).sum();
+    let len = buffer.len();
     #[cfg(test)]
     if sim::is_active() {
-        let read = nix::sys::uio::preadv(file, buffers, position.cast_signed());
+        let read = nix::sys::uio::pread(file, buffer, position.cast_signed());
         return sim::hooks::is_cached() && read == Ok(len);
     }
-    let (Ok(offset), Ok(count)) = (position.try_into(), buffers.len().try_into()) else {
+    let Ok(offset) = position.try_into() else {
         return false;
     };
     if !HAS_NOWAIT.load(Ordering::Relaxed) {
         return false;
     }
-    // SAFETY: the descriptor stays open during the call. `IoSliceMut` has the layout of struct iovec,
-    // and the kernel may write to the `count` buffers, which are borrowed mutably.
+    let slice = libc::iovec {
+        iov_base: buffer.as_mut_ptr().cast(),
+        iov_len: len,
+    };
+    // SAFETY: the descriptor stays open during the call. The kernel writes only to the memory of
+    // `slice`, which is the mutably borrowed `buffer`.
     let read = unsafe {
         libc::preadv2(
             file.as_fd().as_raw_fd(),
-            buffers.as_ptr().cast(),
-            count,
+            std::ptr::from_ref(&slice),
+            1,
             offset,
             libc::RWF_NOWAIT,
         )

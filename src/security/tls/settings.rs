@@ -161,8 +161,6 @@ impl Settings {
         // a new key for them, so that a client that is no longer trusted cannot resume.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.ticketer = aws_lc_rs::Ticketer::new()?;
-        // Connections encrypt their records themselves, without the copies of rustls.
-        config.enable_secret_extraction = true;
         config.ignore_client_order = !self.options.cipher_suites.is_empty();
         Ok(config)
     }
