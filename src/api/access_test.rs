@@ -194,7 +194,7 @@ impl TestBroker {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 9092));
         Self {
             metadata,
-            dispatcher: ApiDispatcher::Broker(Arc::new(services)),
+            dispatcher: ApiDispatcher::for_broker(&Arc::new(services)),
             controller: ApiDispatcher::Controller(controller),
             session: Arc::new(Session {
                 // Requests for delegation tokens need a listener with authentication.

@@ -39,6 +39,7 @@ use super::state::reachability::{self, ReachabilityHints, ip_to_string};
 use super::stats::RequestStats;
 use super::text::{invalid_request, to_arc_str};
 use super::throttle::ClientThrottle;
+use crate::os::per_worker::WorkerRef;
 use crate::os::tasks::Tasks;
 
 /// The longest time that a response waits until this broker has applied the controller's change.
@@ -101,14 +102,14 @@ pub(crate) struct NodeAddress {
 /// The context of one request: its client, its version, and the cluster metadata when it began.
 #[derive(Clone)]
 pub(crate) struct NodeContext {
-    pub(crate) node: Arc<NodeServices>,
+    pub(crate) node: WorkerRef<Arc<NodeServices>>,
     pub(crate) session: Arc<Session>,
     /// The name of the API, such as `Produce`.
     pub(crate) api_name: &'static str,
     pub(crate) version: i16,
     pub(crate) client_id: Option<StrBytes>,
     /// The cluster metadata when the request began. Using no newer one keeps a response consistent.
-    pub(crate) metadata: PublishedImage,
+    pub(crate) metadata: WorkerRef<PublishedImage>,
     /// `None` if the client has no quota.
     pub(super) throttle: Option<Arc<ClientThrottle>>,
 }
@@ -116,7 +117,7 @@ pub(crate) struct NodeContext {
 /// The context of a request to a broker.
 #[derive(Clone)]
 pub(crate) struct RequestContext {
-    pub(crate) broker: Arc<BrokerServices>,
+    pub(crate) broker: WorkerRef<Arc<BrokerServices>>,
     pub(crate) common: NodeContext,
 }
 

@@ -7,12 +7,15 @@ use bytes::Bytes;
 use tracing::debug;
 
 use super::admin::loggers::REQUEST_LOG_TARGET;
-use super::context::{BrokerServices, NodeContext, NodeServices, RequestContext};
+use super::context::{NodeContext, NodeServices, RequestContext};
 use super::controller::{ControllerContext, ControllerServices, RequestOrigin};
 use super::definition::{API_VERSIONS_KEY, Api, METADATA_KEY, find_api};
 use super::serve::{EncodeResponse, ReceivedRequest, ReplyFuture};
 use super::throttle::ClientThrottle;
 use super::versions;
+use super::workers::{BrokerHandles, WorkerServices};
+use crate::os::per_worker::WorkerRef;
+use crate::quorum::PublishedImage;
 use crate::config::SecurityProtocol;
 use crate::net::{CloseConnection, EncodedReply};
 use crate::protocol::header::{self, RequestPrefix};
@@ -22,14 +25,15 @@ use crate::security::session::Session;
 
 pub(super) fn call_broker(
     apis: &[Api],
-    broker: &Arc<BrokerServices>,
+    handles: &BrokerHandles,
     session: &Arc<Session>,
     frame: Bytes,
 ) -> ReplyFuture {
     let select = |api: &Api| Some((api.key, api.handlers.broker?));
+    let WorkerServices { broker, node } = handles.services();
     let ((key, handler), common, call) = match accept_request(
         apis,
-        &broker.node,
+        (node.clone(), handles.metadata()),
         session,
         &RequestOrigin::Connection,
         frame,
@@ -53,7 +57,9 @@ pub(super) fn call_controller(
     frame: Bytes,
 ) -> ReplyFuture {
     let select = |api: &Api| api.handlers.controller;
-    match accept_request(apis, &controller.node, session, &origin, frame, select) {
+    let metadata = WorkerRef::new(controller.node.metadata.borrow().clone());
+    let node = (WorkerRef::new(controller.node.clone()), metadata);
+    match accept_request(apis, node, session, &origin, frame, select) {
         Ok((handler, common, call)) => {
             let controller = controller.clone();
             handler(
@@ -72,7 +78,7 @@ pub(super) fn call_controller(
 /// Reads the header of a request and selects the handler of its API; an error is the final reply.
 fn accept_request<H>(
     apis: &[Api],
-    node: &Arc<NodeServices>,
+    (node, metadata): (WorkerRef<Arc<NodeServices>>, WorkerRef<PublishedImage>),
     session: &Arc<Session>,
     origin: &RequestOrigin,
     mut frame: Bytes,
@@ -120,12 +126,12 @@ fn accept_request<H>(
         "request"
     );
     let mut context = NodeContext {
-        node: node.clone(),
+        node,
         session: session.clone(),
         api_name: name,
         version,
         client_id,
-        metadata: node.metadata.borrow().clone(),
+        metadata,
         throttle: None,
     };
     if !matches!(origin, RequestOrigin::ThisNode) {

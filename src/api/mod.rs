@@ -24,6 +24,7 @@
 //! - `stats`: counts requests for metrics.
 //! - `response_errors`: where responses have their error codes.
 //! - `context`: the parts of the broker that handlers use.
+//! - `workers`: references to them for each thread.
 //! - `controller`: the parts of the controller that handlers use.
 //! - `state`: what the broker keeps between requests.
 //! - `access`: what clients may do.
@@ -60,6 +61,7 @@ pub(crate) mod text;
 mod throttle;
 mod transactions;
 mod versions;
+mod workers;
 
 #[cfg(test)]
 mod access_cases_test;

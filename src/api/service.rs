@@ -11,6 +11,7 @@ use super::definition::find_api;
 use super::dispatch::{call_broker, call_controller};
 use super::serve::{self, ReplyFuture};
 use super::table::APIS;
+use super::workers::BrokerHandles;
 use crate::client::LocalController;
 use crate::net::Service;
 use crate::protocol::chunk::Chunks;
@@ -22,14 +23,18 @@ use crate::security::session::{ListenerKind, Session};
 
 /// Passes each request to the handler of its API in one role of the node.
 pub(crate) enum ApiDispatcher {
-    Broker(Arc<BrokerServices>),
+    Broker(BrokerHandles),
     Controller(Arc<ControllerServices>),
 }
 
 impl ApiDispatcher {
+    pub(crate) fn for_broker(broker: &Arc<BrokerServices>) -> Self {
+        Self::Broker(BrokerHandles::new(broker))
+    }
+
     fn node(&self) -> &NodeServices {
         match self {
-            Self::Broker(broker) => &broker.node,
+            Self::Broker(broker) => &broker.services().node,
             Self::Controller(controller) => &controller.node,
         }
     }

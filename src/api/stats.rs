@@ -1,33 +1,29 @@
 //! Counts the requests of a node that serves metrics: their times, sizes, errors and throttling.
 //!
-//! Each thread counts in a shard of its own, so that threads share no memory and a shard's lock is
+//! Each worker thread counts in a shard of its own, so that threads share no memory and a shard's lock is
 //! contended only during a scrape.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 
 use parking_lot::Mutex;
 
 use super::summary::RequestSummary;
 use crate::base::histogram::Histogram;
 use crate::os::clock;
+use crate::os::per_worker::{PerWorker, WorkerRef};
 use crate::protocol::error::ErrorCode;
 use crate::security::client_traffic::{ClientTraffic, ConnectedClients};
 use crate::security::session::{ListenerKind, Session};
 
-/// Further threads share shards.
-const SHARDS: usize = 64;
-
 /// The counts of all requests that have arrived on the listeners of a node.
 pub(crate) struct RequestStats {
-    shards: [Shard; SHARDS],
+    shards: PerWorker<Shard>,
     pub(crate) clients: Arc<ConnectedClients>,
 }
 
-#[derive(Default)]
-#[repr(align(128))]
-struct Shard(Mutex<Vec<(RequestKind, RequestCounts)>>);
+type Shard = WorkerRef<Mutex<Vec<(RequestKind, RequestCounts)>>>;
 
 /// An API. Fetch is counted apart for consumers and followers, as in Kafka.
 #[derive(Clone, Copy)]
@@ -60,7 +56,7 @@ pub(crate) type ErrorCounts = BTreeMap<&'static str, u64>;
 
 /// Measures one request.
 pub(super) struct RequestMeter {
-    stats: Arc<RequestStats>,
+    shard: Shard,
     client: Option<Arc<ClientTraffic>>,
     api_name: &'static str,
     /// Times of the stopwatch.
@@ -73,14 +69,14 @@ pub(super) struct RequestMeter {
 impl RequestStats {
     pub(crate) fn new() -> Arc<Self> {
         Arc::new(Self {
-            shards: std::array::from_fn(|_| Shard::default()),
+            shards: PerWorker::default(),
             clients: Arc::default(),
         })
     }
 
     /// Starts to measure a request. The first request of a session names its client.
     pub(super) fn begin(
-        self: &Arc<Self>,
+        &self,
         api_name: &'static str,
         session: &Session,
         client_id: Option<&str>,
@@ -88,7 +84,7 @@ impl RequestStats {
         let (user, client_id) = (&session.principal, client_id.unwrap_or_default());
         let connect = || self.clients.connect(user.name(), client_id);
         RequestMeter {
-            stats: self.clone(),
+            shard: self.shards.own().clone(),
             client: match session.kind {
                 ListenerKind::Broker => Some(session.traffic.get_or_init(connect).clone()),
                 ListenerKind::Controller => None,
@@ -103,18 +99,12 @@ impl RequestStats {
     /// The counts of all threads, by the names of Kafka's request metrics.
     pub(crate) fn counts(&self) -> BTreeMap<&'static str, RequestCounts> {
         let mut all = BTreeMap::<_, RequestCounts>::new();
-        for shard in &self.shards {
-            for (kind, counts) in shard.0.lock().iter() {
+        for shard in self.shards.all() {
+            for (kind, counts) in shard.lock().iter() {
                 all.entry(kind.name()).or_default().merge(counts);
             }
         }
         all
-    }
-
-    fn own_shard(&self) -> &Shard {
-        static THREADS: AtomicUsize = AtomicUsize::new(0);
-        thread_local!(static INDEX: usize = THREADS.fetch_add(1, Ordering::Relaxed) % SHARDS);
-        &self.shards[INDEX.with(|index| *index)]
     }
 }
 
@@ -166,7 +156,7 @@ impl RequestMeter {
             is_replication: summary.is_replication,
             api_name: self.api_name,
         };
-        let mut shard = self.stats.own_shard().0.lock();
+        let mut shard = self.shard.lock();
         let counts = counts_of(&mut shard, kind);
         match self.first_wait {
             None => counts.immediate.record(now - self.began),

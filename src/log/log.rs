@@ -221,7 +221,7 @@ impl Log {
             .begin_verification(write, bumps_epoch, now_ms)
     }
 
-    pub(crate) fn config(&self) -> Arc<LogConfig> {
+    pub(crate) fn config(&self) -> LogConfig {
         self.shared.config()
     }
 

@@ -225,8 +225,9 @@ impl SharedState {
         *self.epochs.write() = Arc::new(epochs);
     }
 
-    pub(super) fn config(&self) -> Arc<LogConfig> {
-        Arc::clone(&self.config.read())
+    /// A copy, since all partitions of a topic would write to the count of one reference.
+    pub(super) fn config(&self) -> LogConfig {
+        LogConfig::clone(&self.config.read())
     }
 
     pub(super) fn set_config(&self, config: Arc<LogConfig>) {
@@ -269,7 +270,7 @@ impl LogReader {
         *self.shared.unverified_gap.lock()
     }
 
-    pub(crate) fn config(&self) -> Arc<LogConfig> {
+    pub(crate) fn config(&self) -> LogConfig {
         self.shared.config()
     }
 

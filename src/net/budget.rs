@@ -10,30 +10,34 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
+use crate::os::per_worker;
+
 /// The memory and the number of requests that the connections of a node may use together.
 #[derive(Debug)]
 pub(crate) struct RequestBudget {
     /// The free bytes; negative while the budget is exceeded, `None` without a limit.
     free_bytes: Option<AtomicI64>,
     bytes_returned: Notify,
-    request_permits: Semaphore,
+    /// `None` if there are enough for all workers: a permit is held only while a worker executes.
+    request_permits: Option<Semaphore>,
 }
 
 /// The bytes that a request frame occupies in the budget; dropping this value frees them.
 #[derive(Debug)]
 pub(super) struct ReservedBytes {
-    budget: Arc<RequestBudget>,
+    /// `None` without a limit.
+    budget: Option<Arc<RequestBudget>>,
     bytes: i64,
 }
 
 impl RequestBudget {
     /// Creates a budget; `max_bytes` of 0 or less means no limit.
     pub(crate) fn new(max_bytes: i64, max_requests: i32) -> Arc<Self> {
-        let requests = usize::try_from(max_requests).unwrap_or(1);
+        let requests = usize::try_from(max_requests).unwrap_or(1).max(1);
         Arc::new(Self {
             free_bytes: (max_bytes > 0).then(|| AtomicI64::new(max_bytes)),
             bytes_returned: Notify::new(),
-            request_permits: Semaphore::new(requests.clamp(1, Semaphore::MAX_PERMITS)),
+            request_permits: (requests < per_worker::worker_count()).then(|| Semaphore::new(requests)),
         })
     }
 
@@ -47,7 +51,7 @@ impl RequestBudget {
             taken.ok()?;
         }
         Some(ReservedBytes {
-            budget: Arc::clone(self),
+            budget: self.free_bytes.is_some().then(|| Arc::clone(self)),
             bytes: frame_bytes,
         })
     }
@@ -64,27 +68,25 @@ impl RequestBudget {
         }
     }
 
-    #[cfg(test)]
-    pub(super) fn free_permits(&self) -> usize {
-        self.request_permits.available_permits()
-    }
-
     /// Waits until one more request may be executed; `queued.max.requests` limits their number.
     pub(super) async fn request_permit(&self) -> Option<SemaphorePermit<'_>> {
-        match self.request_permits.try_acquire() {
+        let permits = self.request_permits.as_ref()?;
+        match permits.try_acquire() {
             Ok(permit) => Some(permit),
             // This semaphore is never closed, so the result is always a permit.
-            Err(_) => self.request_permits.acquire().await.ok(),
+            Err(_) => permits.acquire().await.ok(),
         }
     }
 }
 
 impl Drop for ReservedBytes {
     fn drop(&mut self) {
-        if let Some(left) = &self.budget.free_bytes {
+        if let Some(budget) = &self.budget
+            && let Some(left) = &budget.free_bytes
+        {
             let before = left.fetch_add(self.bytes, Ordering::AcqRel);
             if before <= 0 {
-                self.budget.bytes_returned.notify_waiters();
+                budget.bytes_returned.notify_waiters();
             }
         }
     }

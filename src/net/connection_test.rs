@@ -120,7 +120,7 @@ pub(in crate::net) async fn register_connection(
 pub(in crate::net) fn listener_context() -> Arc<ListenerContext<EchoService>> {
     Arc::new(ListenerContext {
         service: Arc::new(EchoService),
-        budget: RequestBudget::new(-1, 500),
+        budget: RequestBudget::new(-1, 1),
         queued_responses_max: 64,
         tasks: Tasks::new(),
         tls: None,
@@ -188,7 +188,7 @@ async fn a_response_is_sent_while_the_next_handler_waits() {
         // The second response has not been sent, and its handler needs no permit.
         let mut rest = [0; 4];
         assert!(client.try_read(&mut rest).is_err());
-        assert_eq!(context.budget.free_permits(), 500);
+        assert!(context.budget.request_permit().now_or_never().is_some());
         client.read_exact(&mut rest).await.unwrap();
         drop(client);
     };

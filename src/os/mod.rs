@@ -14,6 +14,7 @@ pub(crate) mod log_limit;
 pub(crate) mod net;
 pub(crate) mod node_denial;
 pub(crate) mod page_cache;
+pub(crate) mod per_worker;
 pub(crate) mod process;
 pub(crate) mod random;
 pub(crate) mod resolver;
@@ -23,5 +24,6 @@ pub(crate) mod sim;
 #[cfg(test)]
 pub(crate) mod sim_disk;
 pub(crate) mod socket;
+mod stop_signal;
 mod stream;
 pub(crate) mod tasks;

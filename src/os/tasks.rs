@@ -11,18 +11,19 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::error;
 
+use super::per_worker;
 #[cfg(test)]
 use super::sim;
+use super::stop_signal::StopSignal;
 
 /// A group of tasks that are stopped together.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tasks {
     tracker: TaskTracker,
-    stop: CancellationToken,
+    stop: StopSignal,
 }
 
 impl Tasks {
@@ -45,13 +46,10 @@ impl Tasks {
         F: Future<Output = ()> + Send + 'static,
     {
         let future: BoxFuture<'static, ()> = Box::pin(future);
-        self.spawn(
-            name,
-            self.stop
-                .clone()
-                .run_until_cancelled_owned(future)
-                .map(drop),
-        );
+        let stop = self.stop.clone();
+        self.spawn(name, async move {
+            stop.run_until_set(future).await;
+        });
     }
 
     /// All tasks share this one copy of the runtime's generic code.
@@ -94,8 +92,8 @@ impl Tasks {
     }
 
     /// Waits until the group is asked to stop.
-    pub(crate) async fn stopped(&self) {
-        self.stop.cancelled().await;
+    pub(crate) fn stopped(&self) -> impl Future<Output = ()> {
+        self.stop.wait()
     }
 
     /// Sleeps until `deadline`, or until the group is asked to stop.
@@ -108,23 +106,26 @@ impl Tasks {
     }
 
     /// Runs `work` until the group is asked to stop; `None` if that has cancelled it.
-    pub(crate) async fn until_stopped<F: Future>(&self, work: F) -> Option<F::Output> {
-        self.stop.run_until_cancelled(work).await
+    pub(crate) fn until_stopped<F: Future>(
+        &self,
+        work: F,
+    ) -> impl Future<Output = Option<F::Output>> {
+        self.stop.run_until_set(work)
     }
 
     /// Whether the group was asked to stop.
     pub(crate) fn is_stopping(&self) -> bool {
-        self.stop.is_cancelled()
+        self.stop.is_set()
     }
 
     /// Asks all tasks of the group to stop, without waiting for them.
     pub(crate) fn stop(&self) {
-        self.stop.cancel();
+        self.stop.set();
     }
 
     /// Asks all tasks of the group to stop and waits until they have ended.
     pub(crate) async fn stop_and_wait(&self) {
-        self.stop.cancel();
+        self.stop.set();
         self.tracker.close();
         self.tracker.wait().await;
     }
@@ -133,14 +134,14 @@ impl Tasks {
 /// Stops the task group if it is dropped while its task panics.
 struct StopOnPanic {
     name: &'static str,
-    stop: CancellationToken,
+    stop: StopSignal,
 }
 
 impl Drop for StopOnPanic {
     fn drop(&mut self) {
         if thread::panicking() {
             error!(task = self.name, "a task panicked, the node stops");
-            self.stop.cancel();
+            self.stop.set();
         }
     }
 }
@@ -233,7 +234,7 @@ pub(crate) async fn run_on_own_thread<T: Send + 'static>(
 #[derive(Debug)]
 pub(crate) struct WorkerPool {
     workers: Vec<Worker>,
-    stop: CancellationToken,
+    stop: StopSignal,
 }
 
 #[derive(Debug)]
@@ -252,8 +253,8 @@ pub(crate) struct WorkerSlot {
 impl WorkerPool {
     /// Starts one worker thread for each processor.
     pub(crate) fn start(name: &'static str) -> io::Result<Arc<Self>> {
-        let count = thread::available_parallelism().map_or(1, usize::from);
-        let stop = CancellationToken::new();
+        let count = per_worker::worker_count();
+        let stop = StopSignal::default();
         let mut workers = Vec::with_capacity(count);
         #[cfg(test)]
         if sim::is_active() {
@@ -263,14 +264,17 @@ impl WorkerPool {
             });
             return Ok(Arc::new(Self { workers, stop }));
         }
-        for _ in 0..count {
+        for worker in 0..count {
             let runtime = Builder::new_current_thread().enable_all().build()?;
             workers.push(Worker {
                 runtime: runtime.handle().clone(),
                 slots_in_use: AtomicUsize::new(0),
             });
             let stopped = stop.clone();
-            spawn_thread(name, move || runtime.block_on(stopped.cancelled()))?;
+            spawn_thread(name, move || {
+                per_worker::become_worker(worker);
+                runtime.block_on(stopped.wait());
+            })?;
         }
         Ok(Arc::new(Self { workers, stop }))
     }
@@ -297,7 +301,7 @@ impl WorkerPool {
 
 impl Drop for WorkerPool {
     fn drop(&mut self) {
-        self.stop.cancel();
+        self.stop.set();
     }
 }
 

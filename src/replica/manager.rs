@@ -22,6 +22,7 @@ use crate::log::dirs::log_dir::DeletedDir;
 use crate::log::recovery::RecoveryProgress;
 use crate::metadata::image::MetadataImage;
 use crate::os::clock;
+use crate::os::per_worker::ReadMostly;
 
 /// Counts the controller's decisions about the ISR proposals of this node.
 #[derive(Debug, Default)]
@@ -43,7 +44,7 @@ pub(crate) struct ReplicaManager {
     pub(super) node: NodeId,
     pub(super) options: Arc<Options>,
     pub(super) dirs: LogDirs,
-    pub(super) partitions: RwLock<FastMap<(TopicId, i32), Arc<Partition>>>,
+    pub(super) partitions: ReadMostly<FastMap<(TopicId, i32), Arc<Partition>>>,
     pub(super) background: Arc<BackgroundWork>,
     /// The last applied metadata image. It is locked while a newer image is being applied.
     pub(super) applied_image: Mutex<Option<Arc<MetadataImage>>>,
@@ -81,7 +82,7 @@ impl ReplicaManager {
             follower_quota: ReplicationQuota::new(Side::Follower, options.clone()),
             options,
             dirs,
-            partitions: RwLock::default(),
+            partitions: ReadMostly::default(),
             background: Arc::default(),
             applied_image: Mutex::default(),
             effective_image: watch::Sender::default(),

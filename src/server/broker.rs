@@ -148,7 +148,7 @@ impl Broker {
             ),
         };
         let services = Arc::new(services);
-        let dispatcher = ApiDispatcher::Broker(services.clone());
+        let dispatcher = ApiDispatcher::for_broker(&services);
         listeners.serve(dispatcher, node, &listener_tasks)?;
         node.view.broker.set(services);
         Ok(Self {

@@ -18,6 +18,7 @@ use crate::api::serve::{Refuse, Reply};
 use crate::api::text::error_message;
 use crate::coordinator::shards;
 use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
+use crate::os::per_worker::WorkerRef;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::acl::{Operation, Resource};
 
@@ -113,7 +114,8 @@ fn requested_keys(request: &FindCoordinatorRequest, version: i16) -> slice::Iter
 async fn create_missing_topic(mut ctx: RequestContext, topic: &str) -> RequestContext {
     if ctx.image().topics.topic_by_name(topic).is_none() {
         auto_creation::create_topics(&ctx, &[topic]).await;
-        ctx.common.metadata = ctx.common.node.metadata.borrow().clone();
+        let newest = ctx.node.metadata.borrow().clone();
+        ctx.common.metadata = WorkerRef::new(newest);
     }
     ctx
 }

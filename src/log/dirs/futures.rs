@@ -138,7 +138,7 @@ impl LogDirs {
         let mut there = to.create_log_later(NewLog {
             partition,
             topic_id: present.topic_id,
-            config: &log.config(),
+            config: &Arc::new(log.config()),
             now_ms,
         })?;
         log.swap_with_copy(&mut there);

@@ -132,6 +132,6 @@ impl Log {
             log.shared.set_segments(log.segments.clone());
         }
         self.shared.set_durable(self.flush.recovery_point());
-        self.set_config(self.config());
+        self.set_config(self.config().into());
     }
 }

@@ -180,7 +180,7 @@ impl ReplicaManager {
         let new = NewLog {
             partition: topic_partition,
             topic_id: Some(partition.topic_id),
-            config: &log.config(),
+            config: &Arc::new(log.config()),
             now_ms,
         };
         let future_log = self.dirs().create_future(new, dir)?;

@@ -1,0 +1,188 @@
+//! Values of which each worker thread has its own copy.
+//!
+//! A lock or a reference count that all requests use is a write to one cache line, and cores can only
+//! do these one after the other. With a copy for each worker, requests share nothing that they write.
+#![expect(unsafe_code, reason = "implementing a raw lock is unsafe")]
+
+use std::cell::Cell;
+use std::ops::Deref;
+use std::sync::{Arc, LazyLock};
+use std::thread;
+
+use parking_lot::lock_api::{self, GuardNoSend};
+
+/// The most parts of a [`ReadMostly`]. Further workers share them.
+const LOCK_PARTS_MAX: usize = 64;
+
+thread_local! {
+    /// The index of this thread's copies. All threads that are no workers share the first.
+    static OWN_INDEX: Cell<usize> = const { Cell::new(0) };
+}
+
+/// The number of worker threads: one for each processor at the start.
+pub(crate) fn worker_count() -> usize {
+    static COUNT: LazyLock<usize> =
+        LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from));
+    *COUNT
+}
+
+/// Gives a new thread the copies of a worker. The thread must hold no lock of this module.
+pub(super) fn become_worker(worker: usize) {
+    assert!(worker < worker_count(), "each worker has its copies");
+    OWN_INDEX.set(worker + 1);
+}
+
+/// A value on cache lines of its own. Processors fetch lines of 64 bytes in pairs.
+#[derive(Debug, Default)]
+#[repr(align(128))]
+struct Padded<T>(T);
+
+/// One value for each worker, and one for all other threads.
+#[derive(Debug)]
+pub(crate) struct PerWorker<T>(Box<[Padded<T>]>);
+
+impl<T> PerWorker<T> {
+    pub(crate) fn new(mut make: impl FnMut() -> T) -> Self {
+        Self((0..=worker_count()).map(|_| Padded(make())).collect())
+    }
+
+    /// The value of the current thread.
+    pub(crate) fn own(&self) -> &T {
+        &self.0[OWN_INDEX.get()].0
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &T> {
+        self.0.iter().map(|padded| &padded.0)
+    }
+}
+
+impl<T: Default> Default for PerWorker<T> {
+    fn default() -> Self {
+        Self::new(T::default)
+    }
+}
+
+/// A counted reference whose count has cache lines of its own. Around an `Arc`, it lets a worker hand
+/// out references without a write to the count that all workers share.
+#[derive(Debug, Default)]
+pub(crate) struct WorkerRef<T>(Arc<Padded<T>>);
+
+impl<T> WorkerRef<T> {
+    pub(crate) fn new(value: T) -> Self {
+        Self(Arc::new(Padded(value)))
+    }
+}
+
+impl<T> Clone for WorkerRef<T> {
+    fn clone(&self) -> Self {
+        Self(self.0.clone())
+    }
+}
+
+impl<T> Deref for WorkerRef<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.0.0
+    }
+}
+
+/// A read-write lock for data that every request reads and that seldom changes.
+pub(crate) type ReadMostly<T> = lock_api::RwLock<PartedLock, T>;
+
+/// A reader locks only the part of its thread. A writer locks all parts, in their order.
+pub(crate) struct PartedLock([Padded<parking_lot::RawRwLock>; LOCK_PARTS_MAX]);
+
+impl PartedLock {
+    fn own_part(&self) -> &parking_lot::RawRwLock {
+        &self.0[OWN_INDEX.get() % LOCK_PARTS_MAX].0
+    }
+
+    fn used_parts(&self) -> impl Iterator<Item = &parking_lot::RawRwLock> {
+        self.0.iter().take(worker_count() + 1).map(|part| &part.0)
+    }
+}
+
+// SAFETY: a reader holds one of the used parts, and a writer holds all of them exclusively. A guard
+// stays on its thread, whose index does not change meanwhile, so it unlocks what it has locked.
+unsafe impl lock_api::RawRwLock for PartedLock {
+    const INIT: Self = Self([const { Padded(parking_lot::RawRwLock::INIT) }; LOCK_PARTS_MAX]);
+
+    type GuardMarker = GuardNoSend;
+
+    fn lock_shared(&self) {
+        self.own_part().lock_shared();
+    }
+
+    fn try_lock_shared(&self) -> bool {
+        self.own_part().try_lock_shared()
+    }
+
+    unsafe fn unlock_shared(&self) {
+        // SAFETY: the caller holds a shared lock, which is that of this thread's part.
+        unsafe { self.own_part().unlock_shared() }
+    }
+
+    fn lock_exclusive(&self) {
+        self.used_parts().for_each(|part| part.lock_exclusive());
+    }
+
+    fn try_lock_exclusive(&self) -> bool {
+        let Some(busy) = self.used_parts().position(|it| !it.try_lock_exclusive()) else {
+            return true;
+        };
+        for part in self.used_parts().take(busy) {
+            // SAFETY: the parts before the busy one were just locked.
+            unsafe { part.unlock_exclusive() }
+        }
+        false
+    }
+
+    unsafe fn unlock_exclusive(&self) {
+        for part in self.used_parts() {
+            // SAFETY: the caller holds the exclusive lock, which is that of all used parts.
+            unsafe { part.unlock_exclusive() }
+        }
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    /// Runs `work` on a new thread with the copies of a worker.
+    pub(crate) fn on_worker<T: Send>(worker: usize, work: impl FnOnce() -> T + Send) -> T {
+        thread::scope(|scope| {
+            let running = scope.spawn(|| {
+                become_worker(worker);
+                work()
+            });
+            running.join().unwrap()
+        })
+    }
+
+    #[test]
+    fn no_two_workers_share_a_cache_line() {
+        let values = PerWorker::<u8>::default();
+        let line = || std::ptr::from_ref(values.own()).addr() / 128;
+        let of_workers = (0..worker_count()).map(|worker| on_worker(worker, line));
+        let lines: BTreeSet<_> = of_workers.chain([line()]).collect();
+        assert_eq!(lines.len(), worker_count() + 1);
+    }
+
+    #[test]
+    fn a_writer_and_the_readers_of_all_threads_exclude_each_other() {
+        let (lock, last) = (ReadMostly::new(0), worker_count() - 1);
+        let written = lock.write();
+        assert!(on_worker(last, || lock.try_read().is_none()));
+        drop(written);
+        on_worker(last, || {
+            let _read = lock.read();
+            let other = || lock.try_write().is_none() && lock.try_read().is_some();
+            assert!(thread::scope(|scope| scope.spawn(other).join().unwrap()));
+        });
+        assert!(lock.try_write().is_some());
+    }
+}
