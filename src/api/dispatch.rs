@@ -4,21 +4,24 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tracing::debug;
+use tracing::{Level, debug, enabled};
 
 use super::admin::loggers::REQUEST_LOG_TARGET;
 use super::context::{NodeContext, NodeServices, RequestContext};
 use super::controller::{ControllerContext, ControllerServices, RequestOrigin};
+use super::data::simple_produce::produce_immediately;
 use super::definition::{API_VERSIONS_KEY, Api, METADATA_KEY, find_api};
-use super::serve::{EncodeResponse, ReceivedRequest, ReplyFuture};
+use super::serve::{EncodeResponse, ReceivedRequest, ReplyFuture, RequestFacts};
+use super::text::to_str_bytes;
 use super::throttle::ClientThrottle;
 use super::versions;
 use super::workers::{BrokerHandles, WorkerServices};
-use crate::os::per_worker::WorkerRef;
-use crate::quorum::PublishedImage;
 use crate::config::SecurityProtocol;
-use crate::net::{CloseConnection, EncodedReply};
+use crate::net::{CloseConnection, EncodedReply, Received, Replies};
+use crate::os::per_worker::WorkerRef;
 use crate::protocol::header::{self, RequestPrefix};
+use crate::protocol::simple_produce::{PRODUCE_KEY, ProduceTarget};
+use crate::quorum::PublishedImage;
 use crate::security::acl::{Operation, Resource};
 use crate::security::principal::Principal;
 use crate::security::session::Session;
@@ -47,6 +50,45 @@ pub(super) fn call_broker(
     }
     let broker = broker.clone();
     handler(RequestContext { broker, common }, call)
+}
+
+/// Executes leading Produce requests of the usual kind, and returns the bytes of their frames.
+pub(super) fn call_broker_immediately(
+    apis: &[Api],
+    handles: &BrokerHandles,
+    session: &Arc<Session>,
+    received: Received<'_>,
+    replies: Replies<'_>,
+) -> Option<usize> {
+    let target = ProduceTarget::of_first_frame(received.bytes)?;
+    let api = find_api(apis, PRODUCE_KEY)?;
+    if enabled!(target: REQUEST_LOG_TARGET, Level::DEBUG) {
+        return None;
+    }
+    let WorkerServices { broker, node } = handles.services();
+    let common = NodeContext {
+        node: node.clone(),
+        session: session.clone(),
+        api_name: api.name(),
+        version: target.version,
+        client_id: target.client_id.map(to_str_bytes),
+        metadata: handles.metadata(),
+        throttle: None,
+    };
+    // Under a quota, each request decides whether the next may be executed.
+    if client_throttle(&common, api).is_some() {
+        return None;
+    }
+    broker.reachability.request_received(session);
+    let broker = broker.clone();
+    let requests = target.requests(received.bytes).take(received.count_max);
+    let requests = requests.take_while(|request| request.size <= received.size_max);
+    produce_immediately(
+        &RequestContext { broker, common },
+        &target,
+        requests,
+        replies,
+    )
 }
 
 pub(super) fn call_controller(
@@ -137,15 +179,15 @@ fn accept_request<H>(
     if !matches!(origin, RequestOrigin::ThisNode) {
         context.throttle = client_throttle(&context, api);
     }
-    let call = ReceivedRequest {
+    let facts = RequestFacts {
         api_key: api.key,
         size,
         correlation_id,
         // A forwarded request is counted by its broker, and here as an Envelope.
         is_counted: matches!(origin, RequestOrigin::Connection),
         allows_pipelining: api.pipelining.allows(&frame),
-        body: frame,
     };
+    let call = ReceivedRequest { facts, body: frame };
     Ok((handler, context, call))
 }
 

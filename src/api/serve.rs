@@ -98,11 +98,16 @@ impl EncodeResponse for ProduceResponseFrame {
 
 /// A request whose header was decoded; the body is not decoded yet.
 pub(super) struct ReceivedRequest {
+    pub(super) facts: RequestFacts,
+    pub(super) body: Bytes,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct RequestFacts {
     pub(super) api_key: i16,
     /// The bytes of header and body.
     pub(super) size: usize,
     pub(super) correlation_id: i32,
-    pub(super) body: Bytes,
     /// Whether metrics count the request.
     pub(super) is_counted: bool,
     /// Whether the next requests may be executed while the response to this one is pending.
@@ -123,7 +128,7 @@ where
     H: FnOnce(D, Arc<R>) -> F,
     F: Future<Output = Result<Reply<T>, Refusal>>,
 {
-    let mut execution = Execution::begin(&context, &call);
+    let mut execution = Execution::begin(&context, call.facts);
     let version = execution.version;
     let decoded = execution.measure(|| request::decode::<R>(&call.body, version).map(Arc::new));
     // The decoded request refers to the parts of the frame that it needs; the rest can be freed.
@@ -140,37 +145,7 @@ where
             api_name::<R>()
         )),
     };
-    if let Some(throttle) = &execution.throttle {
-        throttle.request_executed(&execution.summary);
-    }
-    let (mut response, allows_pipelining) = match reply {
-        Reply::Now(response) => {
-            return execution.end::<R, T>(Some(response)).map(EncodedReply::Now);
-        }
-        Reply::Pending(response) => (response, call.allows_pipelining),
-        Reply::PendingInOrder(response) => (response, false),
-        Reply::NoResponse => {
-            return execution
-                .end::<R, T>(None)
-                .map(|_| EncodedReply::NoResponse);
-        }
-        Reply::CloseConnection(cause) => {
-            let client_id = execution.client_id.clone();
-            if let Some(meter) = &mut execution.meter {
-                meter.closes_connection();
-            }
-            execution.end::<R, T>(None)?;
-            return Err(CloseConnection { cause, client_id });
-        }
-    };
-    execution.waits();
-    Ok(EncodedReply::Pending {
-        response: Box::pin(async move {
-            let response = poll_fn(|cx| execution.poll(response.as_mut(), cx)).await;
-            execution.end::<R, T>(Some(response))
-        }),
-        allows_pipelining,
-    })
+    execution.finish::<R, T>(reply)
 }
 
 fn refuse<R: Refuse>(request: &R, version: i16, refusal: &Refusal) -> Reply<R::Response> {
@@ -184,7 +159,8 @@ fn refuse<R: Refuse>(request: &R, version: i16, refusal: &Refusal) -> Reply<R::R
 }
 
 /// A request from its header to its end.
-struct Execution {
+pub(super) struct Execution {
+    allows_pipelining: bool,
     version: i16,
     correlation_id: i32,
     client_id: Option<StrBytes>,
@@ -194,7 +170,7 @@ struct Execution {
 }
 
 impl Execution {
-    fn begin(context: &NodeContext, call: &ReceivedRequest) -> Self {
+    pub(super) fn begin(context: &NodeContext, call: RequestFacts) -> Self {
         let client_id = context.client_id.as_deref();
         Self {
             meter: match &context.node.request_stats {
@@ -203,6 +179,7 @@ impl Execution {
                 }
                 Some(_) | None => None,
             },
+            allows_pipelining: call.allows_pipelining,
             version: context.version,
             correlation_id: call.correlation_id,
             client_id: context.client_id.clone(),
@@ -216,6 +193,50 @@ impl Execution {
                 throttle_ms: 0,
             },
         }
+    }
+
+    /// Includes the work since this time of the stopwatch, which several requests have shared.
+    pub(super) fn backdated(mut self, began: Option<u64>) -> Self {
+        if let (Some(meter), Some(began)) = (&mut self.meter, began) {
+            meter.began = began;
+        }
+        self
+    }
+
+    /// Encodes the result of the handler, now or once it is ready.
+    pub(super) fn finish<R, T>(mut self, reply: Reply<T>) -> Result<EncodedReply, CloseConnection>
+    where
+        T: EncodeResponse + ThrottledResponse + ResponseErrors,
+    {
+        if let Some(throttle) = &self.throttle {
+            throttle.request_executed(&self.summary);
+        }
+        let (mut response, allows_pipelining) = match reply {
+            Reply::Now(response) => {
+                return self.end::<R, T>(Some(response)).map(EncodedReply::Now);
+            }
+            Reply::Pending(response) => (response, self.allows_pipelining),
+            Reply::PendingInOrder(response) => (response, false),
+            Reply::NoResponse => {
+                return self.end::<R, T>(None).map(|_| EncodedReply::NoResponse);
+            }
+            Reply::CloseConnection(cause) => {
+                let client_id = self.client_id.clone();
+                if let Some(meter) = &mut self.meter {
+                    meter.closes_connection();
+                }
+                self.end::<R, T>(None)?;
+                return Err(CloseConnection { cause, client_id });
+            }
+        };
+        self.waits();
+        Ok(EncodedReply::Pending {
+            response: Box::pin(async move {
+                let response = poll_fn(|cx| self.poll(response.as_mut(), cx)).await;
+                self.end::<R, T>(Some(response))
+            }),
+            allows_pipelining,
+        })
     }
 
     /// Executes the request until it is complete or has to wait.

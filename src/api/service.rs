@@ -8,12 +8,12 @@ use futures_util::future::BoxFuture;
 use super::context::{BrokerServices, NodeServices};
 use super::controller::{ControllerServices, RequestOrigin};
 use super::definition::find_api;
-use super::dispatch::{call_broker, call_controller};
+use super::dispatch::{call_broker, call_broker_immediately, call_controller};
 use super::serve::{self, ReplyFuture};
 use super::table::APIS;
 use super::workers::BrokerHandles;
 use crate::client::LocalController;
-use crate::net::Service;
+use crate::net::{Received, Replies, Service};
 use crate::protocol::chunk::Chunks;
 use crate::protocol::error::Refusal;
 use crate::protocol::header::{self, RequestPrefix};
@@ -56,6 +56,20 @@ impl Service for ApiDispatcher {
             Self::Controller(controller) => {
                 call_controller(APIS, controller, session, RequestOrigin::Connection, frame)
             }
+        }
+    }
+
+    fn call_immediately(
+        &self,
+        session: &Arc<Session>,
+        received: Received<'_>,
+        replies: Replies<'_>,
+    ) -> Option<usize> {
+        match self {
+            Self::Broker(broker) => {
+                call_broker_immediately(APIS, broker, session, received, replies)
+            }
+            Self::Controller(_) => None,
         }
     }
 

@@ -60,7 +60,7 @@ pub(super) struct RequestMeter {
     client: Option<Arc<ClientTraffic>>,
     api_name: &'static str,
     /// Times of the stopwatch.
-    began: u64,
+    pub(super) began: u64,
     first_wait: Option<u64>,
     /// Most requests have no error, and need no map.
     errors: Option<Box<ErrorCounts>>,

@@ -25,7 +25,8 @@ impl BrokerHandles {
         let node = &broker.node;
         let metadata = Arc::new(MetadataCopies::new(&node.metadata));
         let release = release_outdated(metadata.clone(), node.metadata.clone());
-        node.shutdown.spawn_until_stopped("metadata copies", release);
+        node.shutdown
+            .spawn_until_stopped("metadata copies", release);
         Self {
             services: PerWorker::new(|| WorkerServices {
                 broker: WorkerRef::new(broker.clone()),
@@ -80,7 +81,10 @@ impl MetadataCopies {
 }
 
 /// A worker without requests would otherwise keep deleted topics in memory.
-async fn release_outdated(copies: Arc<MetadataCopies>, mut source: watch::Receiver<PublishedImage>) {
+async fn release_outdated(
+    copies: Arc<MetadataCopies>,
+    mut source: watch::Receiver<PublishedImage>,
+) {
     while source.changed().await.is_ok() {
         for copy in copies.0.all() {
             copy.lock().release_if_outdated();

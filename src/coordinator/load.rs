@@ -174,12 +174,7 @@ mod tests {
         let partition = leader(&dir, LogConfig::default());
         let sent = batch(1, 10);
         for _ in 0..3 {
-            let append = partition.append(
-                sent.clone(),
-                false,
-                TransactionVerification::NotRequired,
-                true,
-            );
+            let append = partition.append(sent.clone(), TransactionVerification::NotRequired, true);
             append.await.unwrap();
         }
         let mut machine = empty_machine();

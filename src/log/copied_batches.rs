@@ -62,13 +62,7 @@ impl Log {
     /// Writes the leading valid batches that need no new segment, leader epoch or entry in the
     /// transaction index. Returns their size.
     fn write_plain_batches(&mut self, records: &[u8], now_ms: i64) -> Result<usize, Fault> {
-        let (config, segment) = (self.config(), self.active_segment());
-        if !self.is_prepared() || segment.size() == 0 {
-            return Ok(0);
-        }
-        // The last entry of the time index is reserved.
-        let time_entries = segment.time_index.free_entries().saturating_sub(1);
-        let count_max = segment.offset_index.free_entries().min(time_entries);
+        let (config, count_max) = (self.config(), self.batches_for_one_write());
         let (mut headers, mut size, mut end) = (Vec::new(), 0, self.log_end_offset());
         while headers.len() < count_max
             && let Ok(batch) = Batch::parse(&records[size..])

@@ -93,6 +93,25 @@ pub(crate) struct AppendContext {
     pub(crate) verification: TransactionVerification,
 }
 
+impl AppendContext {
+    /// Gives a batch its offset, its leader epoch and its final `LogAppendTime`.
+    pub(super) fn place(
+        self,
+        mut batch: ValidatedBatch<&[u8]>,
+        base_offset: i64,
+    ) -> ValidatedBatch<&[u8]> {
+        if batch.log_append_time_ms >= 0 && batch.log_append_time_ms != self.now_ms {
+            // Batches are validated in parallel, so an earlier timestamp may arrive later.
+            // Timestamps must grow with offsets, so the time is set here, together with the offset.
+            batch.log_append_time_ms = self.now_ms;
+            batch.header.set_log_append_time(self.now_ms);
+        }
+        batch.header.base_offset = base_offset;
+        batch.header.partition_leader_epoch = self.leader_epoch.0;
+        batch
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LogAppendInfo {
     pub(crate) first_offset: i64,
@@ -241,22 +260,14 @@ impl Log {
     /// Appends one batch as the leader. The batch was validated before, without locking the log.
     pub(crate) fn append_validated(
         &mut self,
-        batch: ValidatedBatch,
+        batch: ValidatedBatch<&[u8]>,
         context: AppendContext,
     ) -> Result<LogAppendInfo, AppendError> {
-        let mut header = batch.header;
-        let mut log_append_time_ms = batch.log_append_time_ms;
-        if log_append_time_ms >= 0 && log_append_time_ms != context.now_ms {
-            // Batches are validated in parallel, so an earlier timestamp may arrive later.
-            // Timestamps must grow with offsets, so the time is set here, together with the offset.
-            log_append_time_ms = context.now_ms;
-            header.set_log_append_time(log_append_time_ms);
-        }
-        header.base_offset = self.log_end_offset();
-        header.partition_leader_epoch = context.leader_epoch.0;
+        let batch = context.place(batch, self.log_end_offset());
+        let header = batch.header;
         let reject = |reason| Rejection::with_log_start(reason, self.log_start_offset());
         let marker =
-            parse_marker(&header, &batch.records).ok_or_else(|| reject(RejectionReason::Header))?;
+            parse_marker(&header, batch.records).ok_or_else(|| reject(RejectionReason::Header))?;
         if header.has_producer_id() {
             let producers = &self.producers;
             let decision = match marker {
@@ -282,18 +293,23 @@ impl Log {
             }
         }
         let head = header.to_bytes();
-        let pieces: [&[u8]; 2] = [&head, &batch.records];
-        let rolled = self.write_batch(&header, &pieces, marker, context.now_ms)?;
-        Ok(LogAppendInfo {
+        let rolled = self.write_batch(&header, &[&head, batch.records], marker, context.now_ms)?;
+        Ok(self.append_info(&batch, rolled))
+    }
+
+    /// The result for the batch that was appended last.
+    pub(super) fn append_info(&self, batch: &ValidatedBatch<&[u8]>, rolled: bool) -> LogAppendInfo {
+        let header = &batch.header;
+        LogAppendInfo {
             first_offset: header.base_offset,
             last_offset: header.last_offset(),
-            log_append_time_ms,
+            log_append_time_ms: batch.log_append_time_ms,
             log_start_offset: self.log_start_offset(),
             is_duplicate: false,
             rolled,
             flush_deadline: self.flush_deadline(),
             size: header.size(),
-        })
+        }
     }
 
     /// Writes a batch whose offsets are final and makes it visible to readers. Returns whether a

@@ -817,7 +817,7 @@ fn log_append_times_increase_with_offsets() {
             now_ms,
             ..client_append(0)
         };
-        let appended = log.append_validated(checked, context).unwrap();
+        let appended = log.append_validated(checked.borrowed(), context).unwrap();
         assert_eq!(appended.log_append_time_ms, now_ms);
     }
     let time = |bytes: &Vec<u8>| Batch::parse(bytes).unwrap().header.max_timestamp;

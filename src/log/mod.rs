@@ -4,6 +4,7 @@
 //! The log of one partition:
 //!
 //! - [`log`]: appends to the log
+//! - [`pipelined_batches`]: appends several batches with one write
 //! - [`copied_batches`]: appends the batches of another log
 //! - [`read`]: reads it without locking it
 //! - [`record_time`]: finds the timestamp at an offset
@@ -56,6 +57,7 @@ pub(crate) mod leader_epochs;
     reason = "the directory is the engine, the file is one log"
 )]
 pub(crate) mod log;
+mod pipelined_batches;
 mod prepare;
 pub(crate) mod producers;
 pub(crate) mod read;

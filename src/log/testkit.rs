@@ -345,6 +345,6 @@ impl Log {
                 log_start_offset: self.log_start_offset(),
             },
         )?;
-        self.append_validated(checked, context)
+        self.append_validated(checked.borrowed(), context)
     }
 }

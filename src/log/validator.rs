@@ -44,19 +44,42 @@ impl ValidationContext<'_> {
 }
 
 /// A validated batch, still without its offset and leader epoch.
-#[derive(Clone, Debug)]
-pub(crate) struct ValidatedBatch {
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ValidatedBatch<R = Bytes> {
     /// The header with its final checksum, which does not cover offset and leader epoch.
     pub(crate) header: BatchHeader,
     /// The bytes after the batch header.
-    pub(crate) records: Bytes,
+    pub(crate) records: R,
     /// The `LogAppendTime` of all records; -1 if they keep the producer's timestamps.
     pub(crate) log_append_time_ms: i64,
 }
 
+impl ValidatedBatch {
+    pub(crate) fn borrowed(&self) -> ValidatedBatch<&[u8]> {
+        self.with_records(&self.records[..])
+    }
+}
+
+impl ValidatedBatch<&[u8]> {
+    /// The same batch with a share in `source`, from which it has borrowed its records.
+    pub(crate) fn shared_with(self, source: &Bytes) -> ValidatedBatch {
+        self.with_records(source.slice_ref(self.records))
+    }
+}
+
+impl<R> ValidatedBatch<R> {
+    fn with_records<T>(&self, records: T) -> ValidatedBatch<T> {
+        ValidatedBatch {
+            header: self.header,
+            records,
+            log_append_time_ms: self.log_append_time_ms,
+        }
+    }
+}
+
 /// Checks that the records of a Produce request are exactly one batch of magic 2, and returns its
 /// header (ProduceRequest.validateRecords).
-pub(crate) fn check_single_batch(records: &Bytes) -> Result<BatchHeader, Rejection> {
+pub(crate) fn check_single_batch(records: &[u8]) -> Result<BatchHeader, Rejection> {
     if records.len() < COMMON_HEADER_LEN {
         return Err(Rejection::new(RejectionReason::NoBatch));
     }
@@ -82,24 +105,53 @@ pub(crate) fn validate_batch(
     context: &ValidationContext<'_>,
 ) -> Result<ValidatedBatch, Rejection> {
     let batch = Batch::parse_without_offset_check(records).map_err(Rejection::new)?;
-    check_size_and_checksum(&batch, context)?;
-    check_header(&batch.header, context.origin).map_err(|reason| context.reject(reason))?;
-    let checked = check_records(&batch, context)?;
+    let checked = check_batch(&batch, context, u64::MAX)?;
     // Kafka intends to renumber such a batch (KAFKA-9080), and some clients rely on it.
     let same = batch.header.codec().ok().filter(|_| checked.has_gaps);
     let validated = match required_compression(&batch.header, context)
         .or_else(|| same.map(Compression::from))
     {
         Some(other) => recompress(&batch, other, context)?,
-        None => keep_records(&batch, records, checked.max_timestamp, context),
+        None => keep_records(&batch, checked.max_timestamp, context).shared_with(records),
     };
-    if HEADER_LEN + validated.records.len() > context.config.max_message_bytes {
+    check_stored_size(validated.records.len(), context).map(|()| validated)
+}
+
+/// Like [`validate_batch`], for a valid batch whose records stay as they are and have at most
+/// `inflated_bytes` after decompression. Returns `None` for all others.
+pub(crate) fn validate_in_place<'a>(
+    records: &'a [u8],
+    context: &ValidationContext<'_>,
+    inflated_bytes: u64,
+) -> Option<ValidatedBatch<&'a [u8]>> {
+    let batch = Batch::parse_without_offset_check(records).ok()?;
+    if required_compression(&batch.header, context).is_some() {
+        return None;
+    }
+    let checked = check_batch(&batch, context, inflated_bytes).ok()?;
+    check_stored_size(batch.records_bytes().len(), context).ok()?;
+    (!checked.has_gaps).then(|| keep_records(&batch, checked.max_timestamp, context))
+}
+
+fn check_batch(
+    batch: &Batch<'_>,
+    context: &ValidationContext<'_>,
+    inflated_bytes: u64,
+) -> Result<CheckedRecords, Rejection> {
+    check_size_and_checksum(batch, context)?;
+    check_header(&batch.header, context.origin).map_err(|reason| context.reject(reason))?;
+    let limit = inflated_bytes.min(inflated_bytes_max(&batch.header, context));
+    check_records(batch, context, limit)
+}
+
+fn check_stored_size(records_len: usize, context: &ValidationContext<'_>) -> Result<(), Rejection> {
+    if HEADER_LEN + records_len > context.config.max_message_bytes {
         return Err(Rejection::new(RejectionReason::TooLarge));
     }
-    if (HEADER_LEN + validated.records.len()) as u64 > context.config.segment_bytes {
+    if (HEADER_LEN + records_len) as u64 > context.config.segment_bytes {
         return Err(Rejection::new(RejectionReason::LargerThanSegment));
     }
-    Ok(validated)
+    Ok(())
 }
 
 fn check_size_and_checksum(
@@ -140,6 +192,7 @@ struct CheckedRecords {
 fn check_records(
     batch: &Batch<'_>,
     context: &ValidationContext<'_>,
+    inflated_bytes: u64,
 ) -> Result<CheckedRecords, Rejection> {
     let header = &batch.header;
     let codec = header
@@ -149,7 +202,7 @@ fn check_records(
     let mut errors = RecordErrors::default();
     let mut max_timestamp = -1;
     let mut has_gaps = false;
-    validate_records(batch, inflated_bytes_max(header, context), |record| {
+    validate_records(batch, inflated_bytes, |record| {
         has_gaps |= compressed && record.offset_delta != record.index;
         max_timestamp = max_timestamp.max(header.record_timestamp(record.timestamp_delta));
         errors.check_record(&record, header, context);
@@ -307,12 +360,11 @@ fn required_compression(
 }
 
 /// Keeps the record bytes, and sets timestamp type and largest timestamp in the header.
-fn keep_records(
-    batch: &Batch<'_>,
-    records: &Bytes,
+fn keep_records<'a>(
+    batch: &Batch<'a>,
     max_timestamp: i64,
     context: &ValidationContext<'_>,
-) -> ValidatedBatch {
+) -> ValidatedBatch<&'a [u8]> {
     let mut header = batch.header;
     let log_append_time_ms = match context.config.timestamp_type {
         TimestampType::CreateTime => {
@@ -330,7 +382,7 @@ fn keep_records(
     }
     ValidatedBatch {
         header,
-        records: records.slice(HEADER_LEN..batch.bytes().len()),
+        records: batch.records_bytes(),
         log_append_time_ms,
     }
 }

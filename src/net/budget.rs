@@ -37,7 +37,8 @@ impl RequestBudget {
         Arc::new(Self {
             free_bytes: (max_bytes > 0).then(|| AtomicI64::new(max_bytes)),
             bytes_returned: Notify::new(),
-            request_permits: (requests < per_worker::worker_count()).then(|| Semaphore::new(requests)),
+            request_permits: (requests < per_worker::worker_count())
+                .then(|| Semaphore::new(requests)),
         })
     }
 

@@ -25,7 +25,7 @@ use super::receive::{Socket, describe_bad_frame, read_available, release_buffer}
 use super::registry::ConnectionGuard;
 use super::stats::ListenerStats;
 use super::transport::Transport;
-use super::{CloseConnection, EncodedReply, Service};
+use super::{CloseConnection, EncodedReply, Received, Service};
 use crate::os::clock;
 use crate::os::log_limit::LogLimit;
 use crate::os::net::TcpStream;
@@ -209,7 +209,8 @@ struct ExecutingRequest {
 }
 
 enum NextFrame {
-    Complete(Bytes, ReservedBytes),
+    /// A frame of this size, which is still in the buffer.
+    Complete(usize, ReservedBytes),
     /// A frame that is not executed, because of the limit of the session.
     Interrupting(Admission, Bytes),
     Incomplete,
@@ -332,7 +333,7 @@ impl<S: Service> Connection<S> {
         let mut refused = false;
         while !stopping && self.may_execute_next() {
             match self.next_frame()? {
-                NextFrame::Complete(frame, taken) => self.execute(frame, taken).await?,
+                NextFrame::Complete(size, taken) => self.execute(size, taken).await?,
                 NextFrame::Interrupting(admission, frame) => {
                     Box::pin(self.interrupt(admission, frame)).await?;
                 }
@@ -375,21 +376,45 @@ impl<S: Service> Connection<S> {
         let Some(reserved) = taken.or_else(|| self.context.budget.try_reserve(size)) else {
             return Ok(NextFrame::OverBudget);
         };
-        Ok(match self.frames.take_frame(size) {
-            Some(frame) => match self.session_limit.as_ref().map(|it| it.admit(&frame)) {
-                None | Some(Admission::Execute) => NextFrame::Complete(frame, reserved),
-                Some(admission) => NextFrame::Interrupting(admission, frame),
+        let Some(frame) = self.frames.complete_frame(size) else {
+            self.frames.reserve_for(size);
+            self.reserved_bytes = Some(reserved);
+            return Ok(NextFrame::Incomplete);
+        };
+        Ok(
+            match self.session_limit.as_ref().map(|it| it.admit(frame)) {
+                None | Some(Admission::Execute) => NextFrame::Complete(size, reserved),
+                Some(admission) => {
+                    NextFrame::Interrupting(admission, self.frames.remove_frame(size))
+                }
             },
-            None => {
-                self.reserved_bytes = Some(reserved);
-                NextFrame::Incomplete
-            }
-        })
+        )
     }
 
-    /// Executes a request as far as possible without waiting.
-    async fn execute(&mut self, frame: Bytes, taken: ReservedBytes) -> Result<(), CloseConnection> {
+    /// Executes the next request as far as possible without waiting, and perhaps some after it.
+    async fn execute(&mut self, size: usize, taken: ReservedBytes) -> Result<(), CloseConnection> {
+        // Requests that never wait must not keep the thread.
+        tokio::task::coop::consume_budget().await;
         let permit = self.context.budget.request_permit().await;
+        let received = Received {
+            bytes: self.frames.received(),
+            count_max: self.context.queued_responses_max - self.responses.len(),
+            size_max: self.context.service.frame_limit(),
+        };
+        let mut queued = Ok(());
+        let mut queue = |reply| match reply {
+            Ok(reply) if queued.is_ok() => {
+                push_reply(&mut self.responses, &mut self.unsent_bytes, reply)
+            }
+            Err(close) if queued.is_ok() => queued = Err(close),
+            Ok(_) | Err(_) => {}
+        };
+        let service = &self.context.service;
+        if let Some(bytes) = service.call_immediately(&self.session, received, &mut queue) {
+            self.frames.discard(bytes);
+            return queued;
+        }
+        let frame = self.frames.remove_frame(size);
         let mut reply = self.context.service.call(&self.session, frame);
         let finished = (&mut reply).now_or_never();
         drop(permit);
@@ -410,12 +435,7 @@ impl<S: Service> Connection<S> {
         if self.session.watches_exit.get().is_some() {
             self.guard.set_watches_exit(true);
         }
-        match reply {
-            EncodedReply::NoResponse => return,
-            EncodedReply::Now(ref chunks) => self.unsent_bytes += bytes_in_memory(chunks),
-            EncodedReply::Pending { .. } => {}
-        }
-        self.responses.push_back(reply);
+        push_reply(&mut self.responses, &mut self.unsent_bytes, reply);
     }
 
     fn owes_responses(&self) -> bool {
@@ -577,6 +597,19 @@ impl<S: Service> Connection<S> {
             close_after_client(self.guard.stream(), &self.context.tasks).await;
         }
     }
+}
+
+fn push_reply(
+    responses: &mut VecDeque<EncodedReply>,
+    unsent_bytes: &mut usize,
+    reply: EncodedReply,
+) {
+    match reply {
+        EncodedReply::NoResponse => return,
+        EncodedReply::Now(ref chunks) => *unsent_bytes += bytes_in_memory(chunks),
+        EncodedReply::Pending { .. } => {}
+    }
+    responses.push_back(reply);
 }
 
 fn push_small_responses(chunks: &mut Chunks, small_responses: &mut BytesMut) {

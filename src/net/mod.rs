@@ -66,9 +66,28 @@ pub(crate) trait Service: Send + Sync + 'static {
         frame: Bytes,
     ) -> BoxFuture<'static, Result<EncodedReply, CloseConnection>>;
 
+    /// Executes leading requests where they lie, if that needs no waiting, and passes on their
+    /// replies. Returns the bytes of their frames; `None` if the first request needs [`Self::call`].
+    fn call_immediately(&self, _: &Arc<Session>, _: Received<'_>, _: Replies<'_>) -> Option<usize> {
+        None
+    }
+
     /// The error response to a request, without executing it; `None` if it has no response.
     fn refuse(&self, frame: Bytes, refusal: &Refusal) -> Option<Chunks>;
 }
+
+/// The bytes that have arrived on a connection, starting with the size of a frame.
+#[derive(Clone, Copy)]
+pub(crate) struct Received<'a> {
+    pub(crate) bytes: &'a [u8],
+    /// The most requests that may be executed.
+    pub(crate) count_max: usize,
+    /// The largest frame that may be executed.
+    pub(crate) size_max: usize,
+}
+
+/// Takes the replies to requests in their order.
+pub(crate) type Replies<'a> = &'a mut dyn FnMut(Result<EncodedReply, CloseConnection>);
 
 /// The outcome of a request: its encoded response, now or later, or none.
 pub(crate) enum EncodedReply {

@@ -67,14 +67,39 @@ impl FrameBuffer {
             self.reserve_for(size);
             return None;
         }
-        self.buffer.advance(SIZE_LEN);
-        let is_produce = size > COPIED_FRAME_BYTES_MAX && self.buffer.starts_with(&PRODUCE_API_KEY);
+        Some(self.remove_frame(size))
+    }
+
+    /// The next frame, which has this size, if it has arrived completely.
+    pub(crate) fn complete_frame(&self, size: usize) -> Option<&[u8]> {
+        self.buffer.get(SIZE_LEN..SIZE_LEN + size)
+    }
+
+    /// Like [`Self::take_frame`], for a frame that is known to be complete.
+    pub(crate) fn remove_frame(&mut self, size: usize) -> Bytes {
+        let bytes = &self.buffer[SIZE_LEN..SIZE_LEN + size];
+        let is_produce = size > COPIED_FRAME_BYTES_MAX && bytes.starts_with(&PRODUCE_API_KEY);
         if is_produce || size > SHARED_BUFFER_FRAME_BYTES_MAX {
-            return Some(self.buffer.split_to(size).freeze());
+            self.buffer.advance(SIZE_LEN);
+            return self.buffer.split_to(size).freeze();
         }
-        let frame = Bytes::copy_from_slice(&self.buffer[..size]);
-        self.buffer.advance(size);
-        Some(frame)
+        let frame = Bytes::copy_from_slice(bytes);
+        self.discard(SIZE_LEN + size);
+        frame
+    }
+
+    /// The bytes that have arrived, starting with the size of the next frame.
+    pub(crate) fn received(&self) -> &[u8] {
+        &self.buffer
+    }
+
+    /// Removes leading frames of [`Self::received`], which have this many bytes.
+    pub(crate) fn discard(&mut self, bytes: usize) {
+        match bytes == self.buffer.len() {
+            // The next read then fills memory that is still in the processor's cache.
+            true => self.buffer.clear(),
+            false => self.buffer.advance(bytes),
+        }
     }
 
     /// Whether the buffer should be replaced by a larger one before the next read.
@@ -137,7 +162,8 @@ impl FrameBuffer {
         }
     }
 
-    fn reserve_for(&mut self, size: usize) {
+    /// Reserves memory for the rest of the next frame, which has this size.
+    pub(crate) fn reserve_for(&mut self, size: usize) {
         let missing = SIZE_LEN + size - self.buffer.len();
         let earned = RESERVED_BYTES_MAX.max(self.buffer.len());
         self.buffer.reserve(missing.min(earned));

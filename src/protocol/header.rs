@@ -6,9 +6,6 @@ use kafka_protocol::protocol::StrBytes;
 use super::codec::{Malformed, Reader};
 use super::text::STRING_BYTES_MAX;
 
-/// The length of [`RequestPrefix`] in bytes.
-const REQUEST_PREFIX_LEN: usize = 8;
-
 /// The first fields of every request header. They have the same format in all versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RequestPrefix {
@@ -18,9 +15,12 @@ pub(crate) struct RequestPrefix {
 }
 
 impl RequestPrefix {
+    /// The length in bytes.
+    pub(super) const LEN: usize = 8;
+
     /// Reads the API key, API version and correlation id. Returns `None` if the frame is too short.
     pub(crate) fn parse(frame: &[u8]) -> Option<Self> {
-        let bytes = frame.first_chunk::<REQUEST_PREFIX_LEN>()?;
+        let bytes = frame.first_chunk::<{ Self::LEN }>()?;
         Some(Self {
             api_key: i16::from_be_bytes([bytes[0], bytes[1]]),
             api_version: i16::from_be_bytes([bytes[2], bytes[3]]),
@@ -39,7 +39,7 @@ pub(crate) fn strip_request_header(
     frame: &mut Bytes,
     flexible: bool,
 ) -> Result<Option<StrBytes>, Malformed> {
-    let behind = frame.get(REQUEST_PREFIX_LEN..).ok_or(Malformed::Short)?;
+    let behind = frame.get(RequestPrefix::LEN..).ok_or(Malformed::Short)?;
     let mut reader = Reader::new(behind, 1, false);
     let client_id = reader.text()?.map(|id| match id.len() {
         ..=STRING_BYTES_MAX => Ok(StrBytes::from_string(id.into_owned())),

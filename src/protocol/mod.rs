@@ -7,6 +7,7 @@
 //! - `chunk`: the parts of a response, in memory or in a file.
 //! - `fetch`: Fetch responses that send records directly from log files.
 //! - `produce`: Produce responses.
+//! - `simple_produce`: Produce requests with one batch, read in place.
 //! - `follower_fetch`: the Fetch requests that followers send.
 //! - `alter_partition`: the AlterPartition requests that leaders send.
 //! - `records`: record batches and their records.
@@ -33,6 +34,7 @@ pub(crate) mod process_check;
 pub(crate) mod produce;
 pub(crate) mod records;
 pub(crate) mod request;
+pub(crate) mod simple_produce;
 pub(crate) mod subscription;
 pub(crate) mod tags;
 pub(crate) mod text;

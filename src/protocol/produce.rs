@@ -16,9 +16,9 @@ const LOG_START_OFFSET_SINCE: i16 = 5;
 /// First version with errors for single records (KIP-467).
 const RECORD_ERRORS_SINCE: i16 = 8;
 /// First version with flexible encoding (KIP-482).
-const FLEXIBLE_SINCE: i16 = 9;
+pub(super) const FLEXIBLE_SINCE: i16 = 9;
 /// First version that names topics by id (KIP-516).
-const TOPIC_IDS_SINCE: i16 = 13;
+pub(super) const TOPIC_IDS_SINCE: i16 = 13;
 
 /// A Produce response of version 3 or later.
 #[derive(Debug, Default)]

@@ -1,6 +1,8 @@
 //! The handlers that write and read the records of partitions.
 //!
 //! - `produce`: Produce.
+//! - `simple_produce`: its usual case, for several requests at once.
+//! - `produce_outcomes`: the response to both.
 //! - `fetch`: Fetch, for consumers and followers.
 //! - `list_offsets`: ListOffsets and OffsetForLeaderEpoch.
 //! - `traffic`: counts writes and reads for metrics.
@@ -8,4 +10,6 @@
 pub(super) mod fetch;
 pub(super) mod list_offsets;
 pub(super) mod produce;
+mod produce_outcomes;
+pub(super) mod simple_produce;
 mod traffic;

@@ -5,29 +5,23 @@
 //! - v5 log start offset · v7 zstd (KIP-110) · v8 errors by record (KIP-467) · v10 the new leader
 //!   (KIP-951) · v11 and v12 change transactions only (KIP-890) · v13 topics by id (KIP-516).
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::produce_response::{
-    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
-    TopicProduceResponse,
-};
-use kafka_protocol::messages::{BrokerId, ProduceRequest, ProduceResponse};
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
+use kafka_protocol::messages::{ProduceRequest, ProduceResponse};
 
-use super::traffic;
+use super::produce_outcomes::{
+    AppendedBatch, Outcomes, PartitionFailure, carries_topic_ids, failure_response,
+};
 use crate::api::context::RequestContext;
-use crate::api::errors::{partition_error, rejected_batch};
 use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{to_str_bytes, topic_name};
 use crate::api::transactions::producers::producer_epoch;
 use crate::api::transactions::verification::{ProducerProtocol, WritingTransaction};
-use crate::base::{LeaderEpoch, TopicId};
-use crate::log::log::LogAppendInfo;
+use crate::base::{FastMap, TopicId};
 use crate::log::producers::TransactionVerification;
-use crate::log::rejection::{RecordError, Rejection};
 use crate::log::validator;
 use crate::metadata::image::topics::Topic;
 use crate::metadata::names;
@@ -36,29 +30,12 @@ use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::produce::ProduceResponseFrame;
 use crate::protocol::records::batch::{self, BatchHeader};
 use crate::protocol::records::compress::Codec;
-use crate::replica::fault::PartitionFault;
-use crate::replica::partition::commit;
-use crate::replica::partition::{LeaderAppendError, Partition};
+use crate::replica::partition::Partition;
 use crate::security::acl::{Operation, Resource};
-
-fn carries_topic_ids(version: i16) -> bool {
-    version >= 13
-}
 
 fn allows_zstd(version: i16) -> bool {
     version >= 7
 }
-
-fn carries_record_errors(version: i16) -> bool {
-    version >= 8
-}
-
-fn carries_current_leader(version: i16) -> bool {
-    version >= 10
-}
-
-/// The most invalid records that one response lists, in all its partitions together.
-const RECORD_ERRORS_MAX: usize = 10_000;
 
 /// How long a follower holds a request in case it was just elected. A producer can learn that from
 /// another broker first, and would pause for `retry.backoff.ms` after a refusal.
@@ -89,61 +66,6 @@ impl Refuse for ProduceRequest {
     }
 }
 
-/// Why the records of one partition were not appended.
-struct PartitionFailure {
-    refusal: Refusal,
-    record_errors: Vec<RecordError>,
-    log_start_offset: i64,
-}
-
-impl From<Refusal> for PartitionFailure {
-    fn from(refusal: Refusal) -> Self {
-        Self {
-            refusal,
-            record_errors: Vec::new(),
-            log_start_offset: -1,
-        }
-    }
-}
-
-impl From<ErrorCode> for PartitionFailure {
-    fn from(code: ErrorCode) -> Self {
-        Refusal::from_code(code).into()
-    }
-}
-
-impl From<PartitionFault> for PartitionFailure {
-    fn from(fault: PartitionFault) -> Self {
-        partition_error(fault).into()
-    }
-}
-
-impl From<Rejection> for PartitionFailure {
-    fn from(rejection: Rejection) -> Self {
-        Self {
-            refusal: rejected_batch(&rejection),
-            record_errors: rejection.record_errors,
-            log_start_offset: rejection.log_start_offset.unwrap_or(-1),
-        }
-    }
-}
-
-impl From<LeaderAppendError> for PartitionFailure {
-    fn from(error: LeaderAppendError) -> Self {
-        match error {
-            LeaderAppendError::Rejected(rejection) => (*rejection).into(),
-            LeaderAppendError::Unavailable(fault) => fault.into(),
-        }
-    }
-}
-
-/// An appended record batch, which may not be flushed and replicated yet.
-struct AppendedBatch {
-    partition: Arc<Partition>,
-    leader_epoch: LeaderEpoch,
-    appended: LogAppendInfo,
-}
-
 /// Appends records to partitions. The response is sent once they are as durable as `acks` demands.
 pub(in crate::api) async fn produce(
     ctx: RequestContext,
@@ -154,20 +76,17 @@ pub(in crate::api) async fn produce(
         throttle.exempt();
     }
     refuse_transactional_records(&ctx, &request)?;
-    let timeout_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
     let received = clock::now();
-    let deadline = received + Duration::from_millis(timeout_ms);
     let verifications = match &request.transactional_id {
         Some(id) => Box::pin(verify_batches(&ctx, id, &request)).await?,
         None => Verifications::new(),
     };
-    let mut response = ProduceResponse::default();
-    let mut pending = Vec::new();
+    let mut outcomes = Outcomes::new(request.acks);
     let last = last_positions(&request, ctx.version);
-    let mut record_errors = RECORD_ERRORS_MAX;
     for (at, topic) in request.topic_data.iter().enumerate() {
         let writable = find_writable_topic(&ctx, topic);
-        let mut outcomes = Vec::with_capacity(topic.partition_data.len());
+        let response = topic_response(ctx.version, topic, Vec::new());
+        outcomes.begin_topic(response, topic.partition_data.len());
         for (place, data) in topic.partition_data.iter().enumerate() {
             let key = partition_key(topic, data.index, ctx.version);
             if last.get(&key).is_some_and(|last| *last != (at, place)) {
@@ -175,117 +94,12 @@ pub(in crate::api) async fn produce(
             }
             let outcome =
                 append_batch(&ctx, &request, writable, data, received, &verifications).await;
-            if ctx.node.request_stats.is_some() {
-                count_traffic(&ctx, writable, data.index, &outcome);
-            }
             // A request can have many batches that fail without waiting. Other tasks must run too.
             tokio::task::coop::consume_budget().await;
-            outcomes.push(match outcome {
-                Ok(batch) => {
-                    if must_wait_for_commit(request.acks, &batch) {
-                        let commit = PendingCommit::new(&batch, request.acks);
-                        pending.push(((at, outcomes.len()), commit));
-                    }
-                    success_response(ctx.version, data.index, &batch.appended)
-                }
-                Err(mut error) => {
-                    error.record_errors.truncate(record_errors);
-                    record_errors -= error.record_errors.len();
-                    failure_response(ctx.version, data.index, &error)
-                }
-            });
-        }
-        let topic = topic_response(ctx.version, topic, outcomes);
-        response.responses.push(topic);
-    }
-    if request.acks == 0 {
-        return Ok(finish_without_response(&response));
-    }
-    if pending.is_empty() {
-        add_current_leaders(&ctx, &mut response);
-        return Ok(Reply::Now(ProduceResponseFrame(response)));
-    }
-    // The names refer to the frame of the request, whose records must not stay in memory.
-    for topic in &mut response.responses {
-        topic.name = topic_name(&topic.name);
-    }
-    Ok(Reply::Pending(Box::pin(async move {
-        for ((topic, place), commit) in pending {
-            if let Err(fault) = commit.wait(ctx.node.shutdown.sleep_until(deadline)).await {
-                let outcome = &mut response.responses[topic].partition_responses[place];
-                // The offsets of the append stay in the response (DelayedProduce).
-                outcome.error_code = partition_error(fault).code();
-            }
-        }
-        add_current_leaders(&ctx, &mut response);
-        ProduceResponseFrame(response)
-    })))
-}
-
-fn count_traffic(
-    ctx: &RequestContext,
-    topic: Result<&Topic, ErrorCode>,
-    index: i32,
-    outcome: &Result<AppendedBatch, PartitionFailure>,
-) {
-    match outcome {
-        Ok(batch) => traffic::count_append(&batch.partition, &batch.appended),
-        Err(failure) => {
-            if let Ok(topic) = topic
-                && let Some(partition) = ctx.broker.replicas.partition(topic.id, index)
-            {
-                traffic::count_refused_append(&partition, failure.refusal.code);
-            }
+            outcomes.add(&ctx, writable, data.index, outcome);
         }
     }
-}
-
-struct PendingCommit {
-    partition: Arc<Partition>,
-    end_offset: i64,
-    epoch: LeaderEpoch,
-    /// Whether to wait for all in-sync replicas, and not only for the flush on this node.
-    for_all_replicas: bool,
-}
-
-impl PendingCommit {
-    fn new(batch: &AppendedBatch, acks: i16) -> Self {
-        Self {
-            partition: batch.partition.clone(),
-            end_offset: batch.appended.last_offset + 1,
-            epoch: batch.leader_epoch,
-            for_all_replicas: acks == -1,
-        }
-    }
-
-    async fn wait(self, timeout: impl Future<Output = ()>) -> Result<(), PartitionFault> {
-        let (partition, end) = (self.partition, self.end_offset);
-        match self.for_all_replicas {
-            true => commit::wait_until_committed_by(partition, end, self.epoch, timeout).await,
-            false => partition.flush_if_required(end).await,
-        }
-    }
-}
-
-fn must_wait_for_commit(acks: i16, batch: &AppendedBatch) -> bool {
-    let end = batch.appended.last_offset + 1;
-    let owes_flush = batch.partition.needs_flush_before_response(end);
-    match acks {
-        -1 => {
-            owes_flush
-                || !matches!(
-                    batch.partition.is_committed(end, batch.leader_epoch),
-                    Ok(true)
-                )
-        }
-        0 => {
-            if owes_flush {
-                batch.partition.flush_in_background();
-            }
-            false
-        }
-        _ => owes_flush,
-    }
+    Ok(outcomes.into_reply(&ctx, || received, request.timeout_ms))
 }
 
 /// The name or the id of a topic, whichever the request uses, and a partition index.
@@ -304,8 +118,8 @@ fn partition_key(topic: &TopicProduceData, index: i32, version: i16) -> Requeste
 fn last_positions(
     request: &ProduceRequest,
     version: i16,
-) -> HashMap<RequestedKey<'_>, (usize, usize)> {
-    let mut last = HashMap::new();
+) -> FastMap<RequestedKey<'_>, (usize, usize)> {
+    let mut last = FastMap::default();
     if let [topic] = &request.topic_data[..]
         && topic.partition_data.len() == 1
     {
@@ -441,7 +255,6 @@ async fn append_batch(
             partition.check_leader(-1)?.leader_epoch
         }
     };
-    let (is_compressed, acks_all) = (header.codec() != Ok(Codec::None), request.acks == -1);
     let verification = match header.is_transactional() && header.has_producer_id() {
         // A partition that has arrived on this broker during the verification has no result.
         true => verifications
@@ -450,7 +263,7 @@ async fn append_batch(
             .clone()?,
         false => TransactionVerification::NotRequired,
     };
-    let append = partition.append(records, is_compressed, verification, acks_all);
+    let append = partition.append(records, verification, request.acks == -1);
     let appended = append.await?;
     Ok(AppendedBatch {
         partition,
@@ -500,7 +313,7 @@ fn find_topic<'a>(
     found.map(|topic| &**topic)
 }
 
-fn check_batch(
+pub(super) fn check_batch(
     ctx: &RequestContext,
     acks: i16,
     topic: &str,
@@ -523,24 +336,6 @@ fn check_batch(
     Ok(())
 }
 
-/// Finishes a request with acks=0. Only a closed connection can show the client that an append
-/// failed (KafkaApis.handleProduceRequest).
-fn finish_without_response(response: &ProduceResponse) -> Reply<ProduceResponseFrame> {
-    let outcomes = response.responses.iter().flat_map(|topic| {
-        let partitions = topic.partition_responses.iter();
-        partitions.map(move |outcome| (topic.name.as_str(), outcome))
-    });
-    let mut failed = outcomes.filter(|(_, outcome)| outcome.error_code != 0);
-    let Some((topic, outcome)) = failed.next() else {
-        return Reply::NoResponse;
-    };
-    let code = ErrorCode::from_code(outcome.error_code).unwrap_or(ErrorCode::UnknownServerError);
-    let index = outcome.index;
-    Reply::CloseConnection(format!(
-        "a Produce request with acks=0 failed with {code} on {topic}-{index}"
-    ))
-}
-
 fn topic_response(
     version: i16,
     topic: &TopicProduceData,
@@ -552,78 +347,4 @@ fn topic_response(
     } else {
         response.with_name(topic.name.clone())
     }
-}
-
-fn success_response(
-    version: i16,
-    index: i32,
-    appended: &LogAppendInfo,
-) -> PartitionProduceResponse {
-    let mut outcome = PartitionProduceResponse::default()
-        .with_index(index)
-        .with_base_offset(appended.first_offset)
-        .with_log_append_time_ms(appended.log_append_time_ms);
-    if version >= 5 {
-        outcome.log_start_offset = appended.log_start_offset;
-    }
-    outcome
-}
-
-fn failure_response(
-    version: i16,
-    index: i32,
-    failure: &PartitionFailure,
-) -> PartitionProduceResponse {
-    let mut outcome = PartitionProduceResponse::default()
-        .with_index(index)
-        .with_error_code(failure.refusal.code.code())
-        .with_base_offset(-1)
-        .with_log_append_time_ms(-1);
-    if version >= 5 {
-        outcome.log_start_offset = failure.log_start_offset;
-    }
-    if carries_record_errors(version) {
-        let message = failure.refusal.message.as_deref();
-        outcome.error_message = message.map(to_str_bytes);
-        let errors = failure.record_errors.iter().map(|error| {
-            BatchIndexAndErrorMessage::default()
-                .with_batch_index(error.batch_index)
-                .with_batch_index_error_message(Some(to_str_bytes(&error.message)))
-        });
-        outcome.record_errors = errors.collect();
-    }
-    outcome
-}
-
-/// Adds the current leaders of partitions that this node does not lead (KIP-951).
-fn add_current_leaders(ctx: &RequestContext, response: &mut ProduceResponse) {
-    if !carries_current_leader(ctx.version) {
-        return;
-    }
-    let mut nodes = Vec::new();
-    for topic in &mut response.responses {
-        let topic_id = || match carries_topic_ids(ctx.version) {
-            true => Some(TopicId(topic.topic_id.into())),
-            false => ctx.image().topics.topic_id(&topic.name),
-        };
-        for outcome in &mut topic.partition_responses {
-            if outcome.error_code == ErrorCode::NotLeaderOrFollower.code()
-                && let Some(id) = topic_id()
-                && let Some((leader, epoch)) = ctx.broker.replicas.current_leader(id, outcome.index)
-            {
-                outcome.current_leader = LeaderIdAndEpoch::default()
-                    .with_leader_id(BrokerId(leader.0))
-                    .with_leader_epoch(epoch.0);
-                nodes.push(leader);
-            }
-        }
-    }
-    let endpoints = ctx.addresses_of(&nodes).into_iter().map(|node| {
-        NodeEndpoint::default()
-            .with_node_id(BrokerId(node.id.0))
-            .with_host(StrBytes::from_string(node.host))
-            .with_port(node.port.into())
-            .with_rack(node.rack.map(StrBytes::from_string))
-    });
-    response.node_endpoints = endpoints.collect();
 }

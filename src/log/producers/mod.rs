@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use super::index::txn_index::AbortedTxn;
 use super::rejection::ProducerFault;
+use crate::base::FastMap;
 use crate::protocol::records::batch::BatchHeader;
 use snapshot::StoredProducer;
 
@@ -194,10 +195,10 @@ pub(crate) struct LastRecord {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Producers {
-    by_id: HashMap<i64, Producer>,
+    by_id: FastMap<i64, Producer>,
     /// The producer ids of open transactions, by first offset.
     open_txns: BTreeMap<i64, i64>,
-    verifications: HashMap<i64, Verification>,
+    verifications: FastMap<i64, Verification>,
     next_guard: u64,
 }
 
@@ -400,6 +401,16 @@ impl Producers {
         }
         check.check_transaction()?;
         Ok(AppendDecision::Append)
+    }
+
+    /// Whether [`Self::check_batch`] will accept a batch outside of a transaction once it has accepted
+    /// `previous`, and that is applied. False may also mean that this is not certain.
+    pub(crate) fn accepts_after(&self, previous: &BatchHeader, header: &BatchHeader) -> bool {
+        let (id, known) = (header.producer_id, self.by_id.get(&header.producer_id));
+        (previous.producer_id, previous.producer_epoch) == (id, header.producer_epoch)
+            && is_next_sequence(previous.last_sequence(), header.base_sequence)
+            && !self.verifications.contains_key(&id)
+            && ProducerCheck { header, known }.find_duplicate().is_none()
     }
 
     fn check_verification(

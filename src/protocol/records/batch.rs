@@ -92,6 +92,12 @@ pub(crate) fn has_transactional_bit(bytes: &[u8]) -> bool {
     attributes.is_some_and(|bits| be_i16(bits, 0) & TRANSACTIONAL != 0)
 }
 
+/// Whether the bytes of a batch that has not been validated yet name a codec.
+pub(crate) fn is_compressed(bytes: &[u8]) -> bool {
+    let attributes = bytes.get(CRC_START..CRC_START + 2);
+    attributes.is_some_and(|bits| be_i16(bits, 0) & CODEC_MASK != 0)
+}
+
 /// The header of a record batch in message format 2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BatchHeader {

@@ -62,7 +62,7 @@ mod tests {
         };
         let partition = leader(&dir, config);
         let append =
-            |records| partition.append(records, false, TransactionVerification::NotRequired, true);
+            |records| partition.append(records, TransactionVerification::NotRequired, true);
         let is_scheduled = &partition.is_producer_expiry_scheduled;
         let is_scheduled = || is_scheduled.load(Ordering::Acquire);
         append(batch(1, 10)).await.unwrap();

@@ -131,12 +131,7 @@ mod tests {
 
     /// Appends one record and returns when it must be durable.
     async fn append(partition: &Arc<Partition>) -> FlushDeadline {
-        let appended = partition.append(
-            batch(1, 10),
-            false,
-            TransactionVerification::NotRequired,
-            true,
-        );
+        let appended = partition.append(batch(1, 10), TransactionVerification::NotRequired, true);
         appended.await.unwrap().flush_deadline
     }
 

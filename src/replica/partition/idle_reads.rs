@@ -87,7 +87,7 @@ mod tests {
         assert!(parks(0, 0, 0));
         let verification = TransactionVerification::NotRequired;
         partition
-            .append(batch(3, 10), false, verification, true)
+            .append(batch(3, 10), verification, true)
             .await
             .unwrap();
         assert_eq!(

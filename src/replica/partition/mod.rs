@@ -1,6 +1,7 @@
 //! One partition that has a replica on this node.
 //!
 //! - `partition`: appends, reads and offsets.
+//! - `immediate_append`: appends that need no other thread.
 //! - `config`: the configuration of a topic's partitions.
 //! - `isr`: the leader and the in-sync replicas.
 //! - `leadership`: decides the role, the high watermark and changes of the ISR.
@@ -27,6 +28,7 @@ pub(crate) mod durability;
 pub(crate) mod follower_progress;
 mod follower_reads;
 pub(crate) mod idle_reads;
+mod immediate_append;
 pub(crate) mod isr;
 pub(crate) mod leader_contact;
 pub(super) mod leadership;

@@ -5,7 +5,7 @@
 //! the log. [`Leadership`] makes the decisions about replication, which this file carries out.
 
 use std::ops::Deref;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering, fence};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, Ordering, fence};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
@@ -22,6 +22,7 @@ use super::replica_move::ReplicaMove;
 use super::wait_list::WaitList;
 use super::withdrawal::Withdrawal;
 use crate::base::{DirectoryId, LeaderEpoch, NodeId, TopicId, TopicPartition};
+use crate::log::config::LogConfig;
 use crate::log::dirs::LogHandle;
 use crate::log::dirs::log_dir::LogDir;
 use crate::log::fault::{Fault, WithPath as _};
@@ -34,6 +35,7 @@ use crate::log::rejection::Rejection;
 use crate::log::validator::{self, ValidatedBatch, ValidationContext};
 use crate::metadata::image::brokers::Brokers;
 use crate::os::{clock, disk, tasks};
+use crate::protocol::records::batch;
 use crate::replica::background_work::BackgroundWork;
 use crate::replica::fault::PartitionFault;
 use crate::replica::traffic::TrafficCounters;
@@ -41,10 +43,6 @@ use crate::replica::traffic::TrafficCounters;
 /// Maximum size of an append on the current thread: it costs as much as a move to the blocking
 /// pool.
 pub(in crate::replica) const INLINE_BYTES: usize = 256 << 10;
-
-/// Maximum size of a compressed batch that is appended on the current thread: its size says little
-/// about the cost of validation.
-const INLINE_COMPRESSED_BYTES: usize = 1 << 10;
 
 /// The offset up to which a fetch returns records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,6 +140,8 @@ pub(crate) struct Partition {
     pub(in crate::replica) is_transaction_watched: AtomicBool,
     /// Whether the partition is excluded from compaction because its log could not be read.
     pub(in crate::replica) is_uncleanable: AtomicBool,
+    /// The compressed batches until the next one is validated on the thread of its connection.
+    pub(super) validations_to_skip: AtomicU8,
     pub(in crate::replica) durability: Durability,
     pub(in crate::replica) compaction: CompactionLock,
     pub(in crate::replica) withdrawal: Mutex<Withdrawal>,
@@ -185,6 +185,7 @@ impl Partition {
             is_producer_expiry_scheduled: AtomicBool::new(false),
             is_transaction_watched: AtomicBool::new(false),
             is_uncleanable: AtomicBool::new(false),
+            validations_to_skip: AtomicU8::new(0),
             durability: Durability::default(),
             compaction: CompactionLock::default(),
             withdrawal: Mutex::default(),
@@ -479,12 +480,11 @@ impl Partition {
 
     /// Appends a producer's batch, unless too few replicas are in sync for acks=all.
     ///
-    /// The batch is validated without a lock. Small uncompressed batches are written on the current
+    /// The batch is validated without a lock. Small batches are written on the current
     /// thread if the log is not locked, all others on the blocking pool.
     pub(crate) async fn append(
         self: &Arc<Self>,
         records: Bytes,
-        is_compressed: bool,
         verification: TransactionVerification,
         requires_min_isr: bool,
     ) -> Result<LogAppendInfo, LeaderAppendError> {
@@ -492,7 +492,6 @@ impl Partition {
         self.append_as_leader(
             role,
             records,
-            is_compressed,
             AppendOrigin::Client,
             verification,
             requires_min_isr,
@@ -509,16 +508,9 @@ impl Partition {
         verification: TransactionVerification,
     ) -> Result<i64, LeaderAppendError> {
         let role = self.check_leader(epoch.0)?;
-        self.append_as_leader(
-            role,
-            records,
-            false,
-            AppendOrigin::Coordinator,
-            verification,
-            true,
-        )
-        .await
-        .map(|appended| appended.last_offset + 1)
+        self.append_as_leader(role, records, AppendOrigin::Coordinator, verification, true)
+            .await
+            .map(|appended| appended.last_offset + 1)
     }
 
     /// Appends a batch of a coordinator like `append_coordinator_records`, but returns `None` if
@@ -558,7 +550,6 @@ impl Partition {
         self: &Arc<Self>,
         role: Arc<LeaderAndIsr>,
         records: Bytes,
-        is_compressed: bool,
         origin: AppendOrigin,
         verification: TransactionVerification,
         requires_min_isr: bool,
@@ -566,17 +557,21 @@ impl Partition {
         if requires_min_isr && !role.has_min_isr() {
             return Err(PartitionFault::NotEnoughReplicas.into());
         }
-        let limit = match is_compressed {
-            true => INLINE_COMPRESSED_BYTES,
-            false => INLINE_BYTES,
+        let mut checked = if batch::is_compressed(&records) {
+            let config = self.reader.config();
+            let valid =
+                self.validate_immediately(&records, &self.validation_context(&config, origin));
+            valid.map(|batch| batch.shared_with(&records))
+        } else if records.len() <= INLINE_BYTES {
+            Some(self.validate_batch(&records, origin)?)
+        } else {
+            None
         };
-        let mut checked = None;
-        if records.len() <= limit {
-            let batch = self.validate_batch(&records, origin)?;
-            if let Some(log) = self.try_lock_log() {
-                return self.append_locked(log, batch, origin, verification, &role);
-            }
-            checked = Some(batch);
+        if checked.is_some()
+            && let Some(log) = self.try_lock_log()
+            && let Some(batch) = checked.take()
+        {
+            return self.append_locked(log, batch, origin, verification, &role);
         }
         let this = self.clone();
         let work = move || {
@@ -595,15 +590,28 @@ impl Partition {
         records: &Bytes,
         origin: AppendOrigin,
     ) -> Result<ValidatedBatch, LeaderAppendError> {
-        let rules = ValidationContext {
-            config: &self.reader.config(),
+        let config = self.reader.config();
+        validator::validate_batch(records, &self.validation_context(&config, origin))
+            .map_err(|no| LeaderAppendError::Rejected(Box::new(no)))
+    }
+
+    pub(super) fn validation_context<'a>(
+        &'a self,
+        config: &'a LogConfig,
+        origin: AppendOrigin,
+    ) -> ValidationContext<'a> {
+        ValidationContext {
+            config,
             origin,
             partition: &self.name,
             now_ms: clock::wall_ms(),
             log_start_offset: self.reader.log_start_offset(),
-        };
-        validator::validate_batch(records, &rules)
-            .map_err(|no| LeaderAppendError::Rejected(Box::new(no)))
+        }
+    }
+
+    /// The leader may change while an append waits for the lock of the log, which the caller holds.
+    pub(super) fn still_leads(&self, role: &LeaderAndIsr) -> bool {
+        self.leadership().state().leader_epoch == role.leader_epoch && !self.is_removed()
     }
 
     fn append_locked(
@@ -614,8 +622,7 @@ impl Partition {
         verification: TransactionVerification,
         role: &LeaderAndIsr,
     ) -> Result<LogAppendInfo, LeaderAppendError> {
-        // The leader may have changed while this append waited for the lock.
-        if self.leadership().state().leader_epoch != role.leader_epoch || self.is_removed() {
+        if !self.still_leads(role) {
             return Err(PartitionFault::NotLeader.into());
         }
         let context = AppendContext {
@@ -625,19 +632,20 @@ impl Partition {
             verification,
         };
         let has_producer = batch.header.has_producer_id();
-        let appended = log.append_validated(batch, context);
+        let appended = log.append_validated(batch.borrowed(), context);
         drop(log);
         if has_producer {
             self.schedule_producer_expiry();
             self.watch_open_transaction();
         }
-        match appended {
-            Ok(appended) => {
-                self.after_append(&appended);
-                Ok(appended)
-            }
-            Err(AppendError::Rejected(rejection)) => Err(LeaderAppendError::Rejected(rejection)),
-            Err(AppendError::Fault(fault)) => Err(self.write_failed(fault).into()),
+        self.after_appends(&appended);
+        appended.map_err(|error| self.append_failed(error))
+    }
+
+    pub(super) fn append_failed(&self, error: AppendError) -> LeaderAppendError {
+        match error {
+            AppendError::Rejected(rejection) => LeaderAppendError::Rejected(rejection),
+            AppendError::Fault(fault) => self.write_failed(fault).into(),
         }
     }
 
@@ -711,17 +719,24 @@ impl Partition {
         }
     }
 
-    pub(in crate::replica) fn after_append(&self, appended: &LogAppendInfo) {
-        if appended.flush_deadline != FlushDeadline::NoDeadline {
-            self.schedule_required_flush(appended);
+    pub(in crate::replica) fn after_appends<'a>(
+        &self,
+        appends: impl IntoIterator<Item = &'a LogAppendInfo>,
+    ) {
+        let mut has_grown = false;
+        for appended in appends {
+            if appended.flush_deadline != FlushDeadline::NoDeadline {
+                self.schedule_required_flush(appended);
+            }
+            if appended.rolled {
+                self.background.request_flush(&self.name);
+            }
+            has_grown |= !appended.is_duplicate;
         }
-        if appended.is_duplicate {
+        if !has_grown {
             return;
         }
         self.background.request_checkpoint();
-        if appended.rolled {
-            self.background.request_flush(&self.name);
-        }
         self.handle_event(Leadership::appended);
         self.log_end_waiters.wake_all();
     }

@@ -123,7 +123,7 @@ impl Partition {
         }
         match appended {
             Ok(Some(appended)) => {
-                self.after_append(&appended);
+                self.after_appends([&appended]);
                 Ok(())
             }
             Ok(None) => Err(FollowerFault::IncompleteBatch),

@@ -92,6 +92,14 @@ fn a_request_takes_few_system_calls() {
         || produce::run(&pipelined),
     );
 
+    let small = produce_load(&broker, Batch::new(1024, 1), 32);
+    check_system_calls(
+        &broker,
+        "a Produce of 1 KiB among others",
+        (REQUESTS, 0.5),
+        || produce::run(&small),
+    );
+
     let fetches = 256;
     let drain = fetch_load(&alone, fetches << 20);
     // Near the end of the log, one more call reads the current end.

@@ -113,6 +113,50 @@ fn requests_without_a_response_do_not_delay_later_ones() {
     assert_eq!(client.end_offset("story", 0), 50);
 }
 
+/// Barnabas writes such batches together, and each must still get the result that Kafka gives it.
+#[test]
+fn pipelined_batches_of_an_idempotent_producer_get_their_own_results() {
+    const CORRUPT_MESSAGE: i16 = 2;
+    const OUT_OF_ORDER_SEQUENCE_NUMBER: i16 = 45;
+    const INVALID_PRODUCER_EPOCH: i16 = 47;
+    let (_broker, mut client) = broker_with_topic();
+    client.produce("story", 1, &[b"first"]);
+    // The epoch and the sequence of a batch, and the error code and the offset in its response.
+    let steps = [
+        ((1, 0), (0, 1)),
+        ((1, 1), (0, 2)),
+        ((1, 1), (0, 2)),
+        ((1, 2), (0, 3)),
+        ((1, 4), (OUT_OF_ORDER_SEQUENCE_NUMBER, -1)),
+        ((1, 5), (OUT_OF_ORDER_SEQUENCE_NUMBER, -1)),
+        ((1, 3), (CORRUPT_MESSAGE, -1)),
+        ((1, 3), (0, 4)),
+        ((0, 4), (INVALID_PRODUCER_EPOCH, -1)),
+        ((2, 0), (0, 5)),
+        ((2, 1), (0, 6)),
+    ];
+    let mut burst = Vec::new();
+    for (id, ((epoch, sequence), (code, _))) in (0..).zip(steps) {
+        let mut record = record(0, b"value");
+        (record.producer_id, record.producer_epoch, record.sequence) = (7, epoch, sequence);
+        let mut batch = encode_batch(&[record]).to_vec();
+        *batch.last_mut().unwrap() ^= u8::from(code == CORRUPT_MESSAGE);
+        let mut request = produce("story", -1, &[b"replaced"]);
+        request.topic_data[0].partition_data[0].records = Some(batch.into());
+        burst.extend(frame(9, id, &request));
+    }
+    client.send(&burst).unwrap();
+    for (id, (_, expected)) in (0..).zip(steps) {
+        let (got, produced) = client.receive_response::<ProduceResponse>(9);
+        let result = &produced.responses[0].partition_responses[0];
+        assert_eq!(
+            (got, (result.error_code, result.base_offset)),
+            (id, expected)
+        );
+    }
+    assert_eq!(client.fetch("story", 0).len(), 7);
+}
+
 #[test]
 fn requests_sent_before_a_half_close_are_answered() {
     let (broker, mut client) = broker_with_topic();

@@ -1,0 +1,97 @@
+//! The usual case of Produce: requests with one valid batch for a partition that this node leads.
+//!
+//! Such requests are executed where they lie in the read buffer, and those that have arrived together
+//! for one partition share the checks and one write. A request that needs anything else, such as a
+//! quota, another thread or an explanation of an invalid batch, is left to `produce`.
+
+use std::sync::Arc;
+
+use kafka_protocol::messages::ProduceRequest;
+use kafka_protocol::messages::produce_response::TopicProduceResponse;
+
+use super::produce;
+use super::produce_outcomes::{AppendedBatch, Outcomes};
+use crate::api::context::RequestContext;
+use crate::api::serve::{Execution, RequestFacts};
+use crate::api::text::topic_name;
+use crate::base::TopicId;
+use crate::log::validator;
+use crate::metadata::image::topics::Topic;
+use crate::net::Replies;
+use crate::os::clock;
+use crate::protocol::frame::SIZE_LEN;
+use crate::protocol::produce::ProduceResponseFrame;
+use crate::protocol::simple_produce::{PRODUCE_KEY, ProduceTarget, RequestedTopic, SimpleProduce};
+use crate::replica::partition::Partition;
+use crate::security::acl::{Operation, Resource};
+
+/// Executes some of the leading `requests`, and returns the bytes of their frames.
+pub(in crate::api) fn produce_immediately<'a>(
+    ctx: &RequestContext,
+    target: &ProduceTarget<'_>,
+    requests: impl Iterator<Item = SimpleProduce<'a>>,
+    replies: Replies<'_>,
+) -> Option<usize> {
+    let (topic, partition) = find_writable_partition(ctx, target)?;
+    let is_usual = |request: &SimpleProduce<'_>| {
+        validator::check_single_batch(request.records).is_ok_and(|header| {
+            !header.is_transactional()
+                && produce::check_batch(ctx, target.acks, &topic.name, &header).is_ok()
+        })
+    };
+    let mut taken = Vec::new();
+    let began = ctx.node.serves_metrics().then(clock::stopwatch_nanos);
+    let batches = requests.take_while(is_usual).map(|request| {
+        taken.push(request);
+        request.records
+    });
+    let appends = partition.append_immediately(batches, target.acks == -1)?;
+    let mut executed = 0;
+    for (request, result) in taken.iter().zip(appends.results) {
+        // This only logs the decision, which the metadata of `ctx` keeps from changing.
+        ctx.may(Operation::Write, Resource::Topic(&topic.name));
+        let facts = RequestFacts {
+            api_key: PRODUCE_KEY,
+            size: request.size,
+            correlation_id: request.correlation_id,
+            is_counted: true,
+            allows_pipelining: true,
+        };
+        let execution = Execution::begin(ctx, facts).backdated(began);
+        let outcome = result.map_err(Into::into).map(|appended| AppendedBatch {
+            partition: partition.clone(),
+            leader_epoch: appends.leader_epoch,
+            appended,
+        });
+        let mut outcomes = Outcomes::new(target.acks);
+        outcomes.begin_topic(topic_response(target.topic), 1);
+        outcomes.add(ctx, Ok(topic), target.partition, outcome);
+        let reply = outcomes.into_reply(ctx, clock::now, target.timeout_ms);
+        replies(execution.finish::<ProduceRequest, ProduceResponseFrame>(reply));
+        executed += SIZE_LEN + request.size;
+    }
+    Some(executed)
+}
+
+fn find_writable_partition<'a>(
+    ctx: &'a RequestContext,
+    target: &ProduceTarget<'_>,
+) -> Option<(&'a Topic, Arc<Partition>)> {
+    let topics = &ctx.image().topics;
+    let topic = match target.topic {
+        RequestedTopic::Name(name) => topics.topic_by_name(name)?,
+        RequestedTopic::Id(id) => topics.topic_by_id(TopicId(id.into()))?,
+    };
+    let is_writable = topic.partitions.contains_key(&target.partition)
+        && ctx.may_quietly(Operation::Write, Resource::Topic(&topic.name));
+    let partition = is_writable.then(|| ctx.broker.replicas.partition(topic.id, target.partition));
+    Some((topic, partition??))
+}
+
+fn topic_response(topic: RequestedTopic<'_>) -> TopicProduceResponse {
+    let response = TopicProduceResponse::default();
+    match topic {
+        RequestedTopic::Name(name) => response.with_name(topic_name(name)),
+        RequestedTopic::Id(id) => response.with_topic_id(id),
+    }
+}

@@ -1,0 +1,116 @@
+//! Appending several batches as the leader. Consecutive batches share one write call, and get the
+//! same results and files as if each had its own.
+
+use super::fault::Fault;
+use super::log::{AppendContext, AppendError, Log, LogAppendInfo};
+use super::producers::AppendDecision;
+use super::validator::ValidatedBatch;
+use crate::protocol::records::batch::BatchHeader;
+
+type BorrowedBatch<'a> = ValidatedBatch<&'a [u8]>;
+
+impl Log {
+    /// Appends batches in their order. The results end with the first fault: the batches after it
+    /// are not appended.
+    pub(crate) fn append_all(
+        &mut self,
+        batches: &[BorrowedBatch<'_>],
+        context: AppendContext,
+    ) -> Vec<Result<LogAppendInfo, AppendError>> {
+        let mut results = Vec::with_capacity(batches.len());
+        while let rest @ [first, ..] = &batches[results.len()..]
+            && !matches!(results.last(), Some(Err(AppendError::Fault(_))))
+        {
+            match self.write_together(rest, context, &mut results) {
+                Ok(true) => {}
+                Ok(false) => results.push(self.append_validated(*first, context)),
+                Err(fault) => results.push(Err(fault.into())),
+            }
+        }
+        results
+    }
+
+    /// Writes the leading batches that are valid here and need no new segment, leader epoch or
+    /// change of a transaction. Returns whether there were any.
+    fn write_together(
+        &mut self,
+        batches: &[BorrowedBatch<'_>],
+        context: AppendContext,
+        results: &mut Vec<Result<LogAppendInfo, AppendError>>,
+    ) -> Result<bool, Fault> {
+        if batches.len() == 1 || self.epochs.latest() != Some(context.leader_epoch) {
+            return Ok(false);
+        }
+        let config = self.config();
+        let batches = &batches[..batches.len().min(self.batches_for_one_write())];
+        let mut placed: Vec<BorrowedBatch<'_>> = Vec::with_capacity(batches.len());
+        let (mut size, mut end) = (0, self.log_end_offset());
+        for batch in batches {
+            let batch = context.place(*batch, end);
+            let previous = placed.last().map(|it| &it.header);
+            if !self.is_plain(&batch.header, previous, context)
+                || self.should_roll(&batch.header, size, &config, context.now_ms)?
+            {
+                break;
+            }
+            (size, end) = (
+                size + batch.header.size() as u64,
+                batch.header.next_offset(),
+            );
+            placed.push(batch);
+        }
+        if placed.is_empty() {
+            return Ok(false);
+        }
+        let heads: Vec<_> = placed.iter().map(|it| it.header.to_bytes()).collect();
+        let mut pieces = Vec::with_capacity(2 * placed.len());
+        for (head, batch) in heads.iter().zip(&placed) {
+            pieces.extend([&head[..], batch.records]);
+        }
+        (self.is_modified, self.active_state.had_appends) = (true, true);
+        self.active_segment().write_at_end(&pieces)?;
+        for batch in &placed {
+            self.add_written_batch(&batch.header, None, &config)?;
+            results.push(Ok(self.append_info(batch, false)));
+        }
+        Ok(true)
+    }
+
+    /// Whether a batch is certain to be accepted after `previous`, which is not written yet.
+    fn is_plain(
+        &self,
+        header: &BatchHeader,
+        previous: Option<&BatchHeader>,
+        context: AppendContext,
+    ) -> bool {
+        if header.is_control() || header.is_transactional() {
+            return false;
+        }
+        match previous {
+            None if header.has_producer_id() => {
+                let checked =
+                    (self.producers).check_batch(header, context.origin, context.verification);
+                checked == Ok(AppendDecision::Append)
+            }
+            Some(previous) if header.has_producer_id() => {
+                self.producers.accepts_after(previous, header)
+            }
+            None | Some(_) => true,
+        }
+    }
+
+    /// The most batches that may be written before the log looks at its indexes again.
+    pub(super) fn batches_for_one_write(&self) -> usize {
+        let segment = self.active_segment();
+        if !self.is_prepared() || segment.size() == 0 {
+            return 0;
+        }
+        // The last entry of the time index is reserved.
+        let time_entries = segment.time_index.free_entries().saturating_sub(1);
+        segment.offset_index.free_entries().min(time_entries)
+    }
+}
+
+#[cfg(test)]
+#[path = "pipelined_batches_test.rs"]
+mod tests;

@@ -1,0 +1,102 @@
+use bytes::Bytes;
+
+use super::*;
+use crate::log::config::LogConfig;
+use crate::log::testkit::{
+    append, batch, client_append, files_of, open_crashed, producer_batch, small_segments,
+};
+use crate::log::validator::{ValidationContext, validate_in_place};
+use crate::os::disk::TempDir;
+use crate::os::random::TestRng;
+use crate::os::sim_disk::{self, Failure};
+use crate::protocol::records::batch::TimestampType;
+
+fn append_all(
+    log: &mut Log,
+    records: &[Bytes],
+    context: AppendContext,
+) -> Vec<Result<LogAppendInfo, AppendError>> {
+    let rules = ValidationContext {
+        config: &log.config(),
+        origin: context.origin,
+        partition: &log.partition.clone(),
+        now_ms: context.now_ms - 1,
+        log_start_offset: 0,
+    };
+    let valid = |records| validate_in_place(records, &rules, 0).unwrap();
+    let batches: Vec<_> = records.iter().map(|records| valid(&records[..])).collect();
+    log.append_all(&batches, context)
+}
+
+/// Mostly the next batch of one of two producers, but also retries, gaps and transactions.
+fn random_batch(rng: &mut TestRng, sequences: &mut [i32; 2]) -> Bytes {
+    let producer = usize::from(rng.next_below(6) == 0);
+    let (id, next) = (7 + producer as i64, &mut sequences[producer]);
+    match rng.next_below(16) {
+        0 | 1 => batch(2, 20),
+        2 => producer_batch(id, (*next - 2).max(0), 2, false),
+        3 => producer_batch(id, *next + 2, 2, false),
+        4 => producer_batch(9, 0, 1, true),
+        5 => producer_batch(9, 1, 1, false),
+        _ => {
+            *next += 2;
+            producer_batch(id, *next - 2, 2, false)
+        }
+    }
+}
+
+#[test]
+fn results_and_files_equal_those_of_single_appends() {
+    let small_indexes = LogConfig {
+        segment_index_bytes: 48,
+        index_interval_bytes: 0,
+        ..small_segments()
+    };
+    let append_time = LogConfig {
+        timestamp_type: TimestampType::LogAppendTime,
+        flush_messages: 7,
+        ..LogConfig::default()
+    };
+    for (seed, config) in (1..).zip([small_segments(), small_indexes, append_time]) {
+        let (mut rng, mut sequences) = (TestRng(seed), [0; 2]);
+        let dirs = [TempDir::new(), TempDir::new()];
+        let open = |dir: &TempDir| open_crashed(dir.path(), config.clone());
+        let [mut single, mut together] = dirs.each_ref().map(open);
+        for round in 0..40 {
+            let (context, count) = (client_append(round / 15), 1 + rng.next_below(12));
+            let records = (0..count).map(|_| random_batch(&mut rng, &mut sequences));
+            let records: Vec<_> = records.collect();
+            let expected = records.iter().map(|it| single.append(it, context));
+            let expected: Vec<_> = expected.collect();
+            let results = append_all(&mut together, &records, context);
+            assert_eq!(format!("{results:?}"), format!("{expected:?}"));
+        }
+        assert_eq!(single.active_producers(), together.active_producers());
+        single.close().unwrap();
+        together.close().unwrap();
+        assert!(files_of(dirs[0].path()) == files_of(dirs[1].path()));
+    }
+}
+
+#[test]
+fn the_batches_of_a_producer_take_one_write_that_fails_as_a_whole() {
+    let dir = TempDir::new();
+    let mut log = open_crashed(dir.path(), LogConfig::default());
+    append(&mut log, &batch(1, 20));
+    let records: Vec<_> = (0..5).map(|n| producer_batch(7, n, 1, false)).collect();
+    let before = files_of(dir.path());
+
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    sim_disk::fail_after(0, Failure::Full);
+    let refused = append_all(&mut log, &records, client_append(0));
+    sim_disk::stop_recording();
+    assert!(matches!(refused[..], [Err(AppendError::Fault(_))]));
+    assert!(files_of(dir.path()) == before && !log.has_producers());
+
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    let results = append_all(&mut log, &records, client_append(0));
+    let operations = sim_disk::stop_recording();
+    assert_eq!(operations.len() - operations.initial_len(), 1);
+    let offsets = results.into_iter().map(|it| it.unwrap().first_offset);
+    assert_eq!(offsets.collect::<Vec<_>>(), [1, 2, 3, 4, 5]);
+}

@@ -1,0 +1,276 @@
+//! Recognizes Produce requests of the simplest form, without a copy or an allocation: one batch for
+//! one partition, no transactional id and no tagged fields. librdkafka sends only such requests.
+//!
+//! This is no second decoder with rules of its own: every other frame, valid or not, is left to the
+//! `kafka_protocol` crate.
+
+use std::ops::RangeInclusive;
+
+use super::frame::SIZE_LEN;
+use super::header::RequestPrefix;
+use super::produce::{FLEXIBLE_SINCE, TOPIC_IDS_SINCE};
+use super::text::STRING_BYTES_MAX;
+use crate::base::varint;
+
+/// The versions whose fields this file knows.
+const VERSIONS: RangeInclusive<i16> = 3..=13;
+
+/// The API key of Produce.
+pub(crate) const PRODUCE_KEY: i16 = 0;
+
+/// A request, which refers to the bytes of its frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SimpleProduce<'a> {
+    pub(crate) correlation_id: i32,
+    /// The bytes of header and body.
+    pub(crate) size: usize,
+    pub(crate) records: &'a [u8],
+}
+
+/// The fields that the requests of a producer to one partition have in common.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ProduceTarget<'a> {
+    pub(crate) version: i16,
+    pub(crate) client_id: Option<&'a str>,
+    pub(crate) acks: i16,
+    pub(crate) timeout_ms: i32,
+    pub(crate) topic: RequestedTopic<'a>,
+    pub(crate) partition: i32,
+    /// The bytes from the correlation id to the length of the records.
+    encoded: &'a [u8],
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RequestedTopic<'a> {
+    Name(&'a str),
+    Id(uuid::Uuid),
+}
+
+impl<'a> ProduceTarget<'a> {
+    /// Reads the target of the first frame in `received`, if that frame is complete.
+    pub(crate) fn of_first_frame(received: &'a [u8]) -> Option<Self> {
+        let (prefix, start) = first_request(received)?;
+        let version = prefix.api_version;
+        let mut fields = Fields::new(start, false);
+        let client_id = fields.string()?;
+        fields.is_flexible = version >= FLEXIBLE_SINCE;
+        fields.no_tags()?;
+        fields.string()?.is_none().then_some(())?;
+        let acks = i16::from_be_bytes(fields.array()?);
+        let timeout_ms = i32::from_be_bytes(fields.array()?);
+        fields.one_element()?;
+        let topic = match version {
+            TOPIC_IDS_SINCE.. => RequestedTopic::Id(uuid::Uuid::from_bytes(fields.array()?)),
+            _ => RequestedTopic::Name(fields.string()??),
+        };
+        fields.one_element()?;
+        Some(Self {
+            version,
+            client_id,
+            acks,
+            timeout_ms,
+            topic,
+            partition: i32::from_be_bytes(fields.array()?),
+            encoded: &start[..start.len() - fields.rest.len()],
+        })
+    }
+
+    /// The complete requests at the start of `received` that have this target.
+    pub(crate) fn requests(
+        &self,
+        mut received: &'a [u8],
+    ) -> impl Iterator<Item = SimpleProduce<'a>> {
+        std::iter::from_fn(move || {
+            let request = self.first_request(received)?;
+            received = &received[SIZE_LEN + request.size..];
+            Some(request)
+        })
+    }
+
+    fn first_request(&self, received: &'a [u8]) -> Option<SimpleProduce<'a>> {
+        let (prefix, start) = first_request(received)?;
+        let rest = start.strip_prefix(self.encoded);
+        let rest = rest.filter(|_| prefix.api_version == self.version)?;
+        let mut fields = Fields::new(rest, self.version >= FLEXIBLE_SINCE);
+        let len = fields.length()?;
+        let records = fields.bytes(len)?;
+        // The partition, the topic and the request end.
+        (0..3).try_for_each(|_| fields.no_tags())?;
+        fields.rest.is_empty().then_some(SimpleProduce {
+            correlation_id: prefix.correlation_id,
+            size: RequestPrefix::LEN + start.len(),
+            records,
+        })
+    }
+}
+
+/// The prefix of a complete Produce request, and the rest of its frame.
+fn first_request(received: &[u8]) -> Option<(RequestPrefix, &[u8])> {
+    let mut fields = Fields::new(received, false);
+    let size = fields.length()?;
+    let frame = fields.bytes(size)?;
+    let prefix = RequestPrefix::parse(frame)?;
+    let is_known = prefix.api_key == PRODUCE_KEY && VERSIONS.contains(&prefix.api_version);
+    is_known.then(|| (prefix, &frame[RequestPrefix::LEN..]))
+}
+
+/// Each method returns `None` if the field does not have the simple form.
+struct Fields<'a> {
+    rest: &'a [u8],
+    is_flexible: bool,
+}
+
+impl<'a> Fields<'a> {
+    fn new(rest: &'a [u8], is_flexible: bool) -> Self {
+        Self { rest, is_flexible }
+    }
+
+    fn bytes(&mut self, len: usize) -> Option<&'a [u8]> {
+        self.rest.split_off(..len)
+    }
+
+    fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
+        self.bytes(N)?.try_into().ok()
+    }
+
+    fn compact_length(&mut self) -> Option<i64> {
+        Some(i64::from(varint::take_unsigned(&mut self.rest)?) - 1)
+    }
+
+    /// The length of an array or of bytes that are not null.
+    fn length(&mut self) -> Option<usize> {
+        let length = match self.is_flexible {
+            true => self.compact_length()?,
+            false => i32::from_be_bytes(self.array()?).into(),
+        };
+        length.try_into().ok()
+    }
+
+    fn one_element(&mut self) -> Option<()> {
+        (self.length()? == 1).then_some(())
+    }
+
+    fn string(&mut self) -> Option<Option<&'a str>> {
+        let length = match self.is_flexible {
+            true => self.compact_length()?,
+            false => i16::from_be_bytes(self.array()?).into(),
+        };
+        if length == -1 {
+            return Some(None);
+        }
+        let len = usize::try_from(length).ok();
+        let bytes = self.bytes(len.filter(|len| *len <= STRING_BYTES_MAX)?)?;
+        str::from_utf8(bytes).ok().map(Some)
+    }
+
+    fn no_tags(&mut self) -> Option<()> {
+        (!self.is_flexible || self.array()? == [0]).then_some(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::{BufMut, Bytes, BytesMut};
+    use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+    use kafka_protocol::messages::{ProduceRequest, RequestHeader, TopicName};
+    use kafka_protocol::protocol::{Encodable, HeaderVersion};
+
+    use super::*;
+    use crate::os::random::TestRng;
+    use crate::protocol::{header, request};
+
+    fn request_for(version: i16, partition: i32, records: &'static [u8]) -> ProduceRequest {
+        let data = PartitionProduceData::default().with_index(partition);
+        let data = data.with_records(Some(Bytes::from_static(records)));
+        let topic = TopicProduceData::default().with_partition_data(vec![data]);
+        let topic = match version {
+            TOPIC_IDS_SINCE.. => topic.with_topic_id(uuid::Uuid::from_u128(9)),
+            _ => topic.with_name(TopicName("orders".into())),
+        };
+        let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(30);
+        request.with_topic_data(vec![topic])
+    }
+
+    fn frame(version: i16, correlation_id: i32, request: &ProduceRequest) -> Vec<u8> {
+        let header = RequestHeader::default()
+            .with_request_api_version(version)
+            .with_correlation_id(correlation_id)
+            .with_client_id(Some("client".into()));
+        let mut bytes = BytesMut::new();
+        let header_version = ProduceRequest::header_version(version);
+        header.encode(&mut bytes, header_version).unwrap();
+        request.encode(&mut bytes, version).unwrap();
+        let mut frame = Vec::new();
+        frame.put_u32(bytes.len().try_into().unwrap());
+        frame.put_slice(&bytes);
+        frame
+    }
+
+    fn records_in(received: &[u8]) -> Vec<(i32, &[u8])> {
+        let Some(target) = ProduceTarget::of_first_frame(received) else {
+            return Vec::new();
+        };
+        let requests = target.requests(received);
+        requests.map(|it| (it.correlation_id, it.records)).collect()
+    }
+
+    #[test]
+    fn requests_end_before_another_target_or_an_incomplete_frame() {
+        for version in VERSIONS {
+            let request = |id, partition, records| {
+                frame(version, id, &request_for(version, partition, records))
+            };
+            let two = [request(1, 0, b"a"), request(2, 0, b"bc")].concat();
+            let mut several = request_for(version, 0, b"d");
+            several.topic_data.extend_from_within(..);
+            let transactional = request_for(version, 0, b"d");
+            let transactional = transactional.with_transactional_id(Some(Default::default()));
+            for other in [
+                &request(3, 1, b"d")[..],
+                request(3, 0, b"d").split_last().unwrap().1,
+                &frame(version, 3, &several),
+                &frame(version, 3, &transactional),
+            ] {
+                let received = [&two, other].concat();
+                assert_eq!(records_in(&received), [(1, &b"a"[..]), (2, b"bc")]);
+            }
+            assert_eq!(records_in(&frame(version, 3, &transactional)), []);
+        }
+    }
+
+    #[test]
+    fn the_crate_reads_the_same_fields_from_every_accepted_frame() {
+        let (mut rng, mut accepted) = (TestRng(1), 0);
+        for version in VERSIONS.cycle().take(20_000) {
+            let mut bytes = frame(version, 1, &request_for(version, 2, b"records"));
+            for _ in 0..rng.next_below(3) {
+                let at = rng.next_below(bytes.len());
+                bytes[at] = [0, 1, 2, 0x80, 0xff, bytes[at].wrapping_add(1)][rng.next_below(6)];
+            }
+            let target = ProduceTarget::of_first_frame(&bytes);
+            let Some((target, found)) = target.and_then(|it| Some((it, it.first_request(&bytes)?)))
+            else {
+                continue;
+            };
+            accepted += 1;
+            let mut body = Bytes::copy_from_slice(&bytes[SIZE_LEN..][..found.size]);
+            let is_flexible = ProduceRequest::header_version(target.version) >= 2;
+            let client_id = header::strip_request_header(&mut body, is_flexible).unwrap();
+            let decoded: ProduceRequest = request::decode(&body, target.version).unwrap();
+            assert_eq!(client_id.as_deref(), target.client_id);
+            let fields = (decoded.transactional_id, decoded.acks, decoded.timeout_ms);
+            assert_eq!(fields, (None, target.acks, target.timeout_ms));
+            let [topic] = &decoded.topic_data[..] else {
+                panic!("{bytes:?}");
+            };
+            match target.topic {
+                RequestedTopic::Name(name) => assert_eq!(topic.name.as_str(), name),
+                RequestedTopic::Id(id) => assert_eq!(topic.topic_id, id),
+            }
+            let data = topic.partition_data.iter();
+            let data: Vec<_> = data.map(|it| (it.index, it.records.as_deref())).collect();
+            assert_eq!(data, [(target.partition, Some(found.records))]);
+        }
+        assert!((8_000..18_000).contains(&accepted), "{accepted}");
+    }
+}

@@ -1,0 +1,154 @@
+//! Appends that need no other thread: handing a batch to the blocking pool costs as much as writing
+//! 64 KiB or decompressing 32 KiB.
+
+use std::sync::atomic::Ordering;
+
+use super::partition::{INLINE_BYTES, LeaderAppendError, Partition};
+use crate::base::LeaderEpoch;
+use crate::log::log::{AppendContext, LogAppendInfo};
+use crate::log::producers::{AppendOrigin, TransactionVerification};
+use crate::log::validator::{self, ValidatedBatch, ValidationContext};
+use crate::os::clock;
+use crate::protocol::records::batch;
+
+/// The largest compressed batch that is validated on the current thread.
+const COMPRESSED_BYTES_MAX: usize = 32 << 10;
+
+/// The number of compressed batches that go straight to the blocking pool after a failed attempt.
+/// The size of the records shows only while they are decompressed, and such an attempt wastes that.
+const SKIPPED_ATTEMPTS: u8 = 200;
+
+/// The results of the leading batches of [`Partition::append_immediately`].
+pub(crate) struct ImmediateAppends {
+    pub(crate) leader_epoch: LeaderEpoch,
+    pub(crate) results: Vec<Result<LogAppendInfo, LeaderAppendError>>,
+}
+
+impl Partition {
+    /// Appends the leading batches of a client that need no waiting, with as few writes as possible.
+    /// All others are left for [`Self::append`], which also explains why a batch is invalid.
+    pub(crate) fn append_immediately<'a>(
+        &self,
+        batches: impl Iterator<Item = &'a [u8]>,
+        requires_min_isr: bool,
+    ) -> Option<ImmediateAppends> {
+        let role = self.check_leader(-1).ok()?;
+        if requires_min_isr && !role.has_min_isr() {
+            return None;
+        }
+        // Validating for a busy log would be in vain, but other appends must not wait for it.
+        drop(self.try_lock_log()?);
+        let config = self.reader().config();
+        let rules = self.validation_context(&config, AppendOrigin::Client);
+        let mut valid = Vec::new();
+        let mut bytes_left = INLINE_BYTES;
+        for records in batches {
+            // A compressed batch counts as if its records were much larger.
+            let weight = if batch::is_compressed(records) { 8 } else { 1 };
+            let Some(left) = bytes_left.checked_sub(records.len() * weight) else {
+                break;
+            };
+            let Some(batch) = self.validate_immediately(records, &rules) else {
+                break;
+            };
+            valid.push(batch);
+            bytes_left = left;
+        }
+        let has_producer = valid.iter().any(|it| it.header.has_producer_id());
+        let mut log = self.try_lock_log().filter(|_| !valid.is_empty())?;
+        if !self.still_leads(&role) {
+            return None;
+        }
+        let context = AppendContext {
+            origin: AppendOrigin::Client,
+            leader_epoch: role.leader_epoch,
+            now_ms: clock::wall_ms(),
+            verification: TransactionVerification::NotRequired,
+        };
+        let results = log.append_all(&valid, context);
+        drop(log);
+        if has_producer {
+            self.schedule_producer_expiry();
+        }
+        self.after_appends(results.iter().flatten());
+        let explained = |result: Result<_, _>| result.map_err(|error| self.append_failed(error));
+        Some(ImmediateAppends {
+            leader_epoch: role.leader_epoch,
+            results: results.into_iter().map(explained).collect(),
+        })
+    }
+
+    /// Returns a batch if it is valid, stays as it is, and took little work to validate.
+    pub(super) fn validate_immediately<'a>(
+        &self,
+        records: &'a [u8],
+        rules: &ValidationContext<'_>,
+    ) -> Option<ValidatedBatch<&'a [u8]>> {
+        let (is_compressed, skips) = (batch::is_compressed(records), &self.validations_to_skip);
+        let count_down = |left: u8| left.checked_sub(1);
+        let is_skipped =
+            || (skips.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down)).is_ok();
+        if is_compressed && (records.len() > COMPRESSED_BYTES_MAX || is_skipped()) {
+            return None;
+        }
+        let valid = validator::validate_in_place(records, rules, INLINE_BYTES as u64);
+        if is_compressed && valid.is_none() {
+            skips.store(SKIPPED_ATTEMPTS, Ordering::Relaxed);
+        }
+        valid
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::config::LogConfig;
+    use crate::log::testkit;
+    use crate::os::disk::TempDir;
+    use crate::protocol::records::build::BatchBuilder;
+    use crate::protocol::records::compress::Codec;
+    use crate::replica::testkit::leader;
+
+    fn compressed(value_bytes: usize) -> Vec<u8> {
+        let builder = BatchBuilder::new(0).compression(Codec::Zstd.into());
+        testkit::single(builder, 1000, None, Some(&vec![0; value_bytes])).into()
+    }
+
+    fn appended(partition: &Partition, batches: &[&[u8]]) -> usize {
+        let appended = partition.append_immediately(batches.iter().copied(), true);
+        appended.map_or(0, |it| it.results.iter().flatten().count())
+    }
+
+    async fn prepared_leader(dir: &TempDir) -> std::sync::Arc<Partition> {
+        let partition = leader(dir, LogConfig::default());
+        let first = testkit::batch(1, 10);
+        assert_eq!(appended(&partition, &[&first]), 0, "the first append syncs");
+        let append = partition.append(first, TransactionVerification::NotRequired, true);
+        append.await.unwrap();
+        partition
+    }
+
+    #[tokio::test]
+    async fn appends_end_before_a_batch_that_is_invalid_or_would_take_long() {
+        let dir = TempDir::new();
+        let partition = prepared_leader(&dir).await;
+        let (small, large) = (testkit::batch(1, 10), testkit::batch(1, INLINE_BYTES / 3));
+        let mut corrupt = small.to_vec();
+        *corrupt.last_mut().unwrap() ^= 1;
+        assert_eq!(appended(&partition, &[&small, &small, &corrupt, &small]), 2);
+        assert_eq!(appended(&partition, &[&large, &large, &large, &small]), 2);
+        assert_eq!(partition.high_watermark(), 5);
+        let _busy = partition.log.lock();
+        assert_eq!(appended(&partition, &[&small]), 0);
+    }
+
+    #[tokio::test]
+    async fn a_batch_that_inflates_much_pauses_the_attempts() {
+        let dir = TempDir::new();
+        let partition = prepared_leader(&dir).await;
+        let (usual, inflating) = (compressed(50_000), compressed(INLINE_BYTES));
+        assert_eq!(appended(&partition, &[&usual, &inflating]), 1);
+        let skipped = (0..1000).take_while(|_| appended(&partition, &[&usual]) == 0);
+        assert_eq!(skipped.count(), usize::from(SKIPPED_ATTEMPTS));
+    }
+}
