@@ -40,9 +40,45 @@ pub(crate) struct SparseIndex<const N: usize> {
     max_entries: AtomicUsize,
     /// Whether the file has its full size.
     is_preallocated: AtomicBool,
-    /// The result of the last search. Sequential readers usually need an entry close to it.
-    last_found: AtomicUsize,
     newest: Mutex<NewestEntries<N>>,
+    /// This lock is taken after that of `newest`, and never held during I/O.
+    window: Mutex<SearchWindow<N>>,
+}
+
+/// The entries around the result of the last search, in which a reader that goes on finds its next
+/// ones without a system call.
+#[derive(Debug, Default)]
+struct SearchWindow<const N: usize> {
+    first_index: usize,
+    entries: Vec<[u8; N]>,
+    /// Counts truncations, so that entries that were read before one are not kept.
+    generation: u64,
+}
+
+/// The result of a search: the number of entries before the wanted place, and those next to it.
+struct Neighbours<const N: usize> {
+    count_before: usize,
+    before: Option<[u8; N]>,
+    after: Option<[u8; N]>,
+}
+
+impl<const N: usize> Neighbours<N> {
+    /// Searches the part of an index with `len` entries that starts at `first_index`. Returns `None`
+    /// if the wanted place may lie outside of it.
+    fn within(
+        (first_index, entries): (usize, &[[u8; N]]),
+        len: usize,
+        is_before: impl Fn(&[u8; N]) -> bool,
+    ) -> Option<Self> {
+        let at = entries.partition_point(is_before);
+        let found = Self {
+            count_before: first_index + at,
+            before: entries[..at].last().copied(),
+            after: entries.get(at).copied(),
+        };
+        let has_start = found.before.is_some() || first_index == 0;
+        (has_start && (found.after.is_some() || found.count_before >= len)).then_some(found)
+    }
 }
 
 /// The index entries in memory: those not written yet, and the last written one. `first` is the
@@ -104,12 +140,12 @@ impl<const N: usize> SparseIndex<N> {
             file,
             max_entries: AtomicUsize::new(max_bytes / N),
             is_preallocated: AtomicBool::new(false),
-            last_found: AtomicUsize::new(0),
             newest: Mutex::new(NewestEntries {
                 first_index: entries,
                 entries: Vec::new(),
                 written_count: entries,
             }),
+            window: Mutex::default(),
         })
     }
 
@@ -189,26 +225,36 @@ impl<const N: usize> SparseIndex<N> {
         &self,
         is_before: impl Fn(&[u8; N]) -> bool,
     ) -> Result<usize, Fault> {
-        let len = self.len();
-        let near = self.last_found.load(Ordering::Relaxed);
-        let (low, high) = (
-            near.saturating_sub(SEARCH_BLOCK_ENTRIES / 4),
-            len.min(near + SEARCH_BLOCK_ENTRIES),
-        );
-        if len > SEARCH_BLOCK_ENTRIES && low < high {
-            let entries = self.read_entries(low, high)?;
-            let found = low + entries.partition_point(&is_before);
-            if (low < found || low == 0) && (found < high || high == len) {
-                self.last_found.store(found, Ordering::Relaxed);
-                return Ok(found);
-            }
-        }
-        let found = self.bisect(len, is_before)?;
-        self.last_found.store(found, Ordering::Relaxed);
-        Ok(found)
+        Ok(self.search(is_before)?.count_before)
     }
 
-    fn bisect(&self, len: usize, is_before: impl Fn(&[u8; N]) -> bool) -> Result<usize, Fault> {
+    /// Like [`Self::partition_point`], with the entries on both sides of that point.
+    fn search(&self, is_before: impl Fn(&[u8; N]) -> bool) -> Result<Neighbours<N>, Fault> {
+        let window = self.window.lock();
+        let (len, generation) = (self.len(), window.generation);
+        let known = (window.first_index, &window.entries[..]);
+        if let Some(found) = Neighbours::within(known, len, &is_before) {
+            return Ok(found);
+        }
+        let window_end = window.first_index + window.entries.len();
+        let is_further = window.entries.last().is_some_and(&is_before);
+        drop(window);
+        let search_from = |first: usize, count: usize| {
+            let entries = self.read_entries(first, len.min(first + count))?;
+            let found = Neighbours::within((first, &entries), len, &is_before);
+            let mut window = self.window.lock();
+            // Most logs of a node with many partitions are short, and seldom read far behind.
+            if len > SEARCH_BLOCK_ENTRIES && window.generation == generation {
+                (window.first_index, window.entries) = (first, entries);
+            }
+            Ok::<_, Fault>(found)
+        };
+        if is_further
+            && let Some(found) =
+                search_from(window_end.min(len).saturating_sub(1), SEARCH_BLOCK_ENTRIES)?
+        {
+            return Ok(found);
+        }
         let (mut low, mut high) = (0, len);
         while high - low > SEARCH_BLOCK_ENTRIES {
             let middle = low + (high - low) / 2;
@@ -218,11 +264,13 @@ impl<const N: usize> SparseIndex<N> {
                 high = middle;
             }
         }
-        if low == high {
-            return Ok(low);
-        }
-        let entries = self.read_entries(low, high)?;
-        Ok(low + entries.partition_point(is_before))
+        // Only the entries of a damaged index can contradict the steps above.
+        let found = search_from(low.saturating_sub(1), SEARCH_BLOCK_ENTRIES + 2)?;
+        Ok(found.unwrap_or(Neighbours {
+            count_before: 0,
+            before: None,
+            after: None,
+        }))
     }
 
     /// The index entries from `low` up to, but not including, `high`.
@@ -249,6 +297,9 @@ impl<const N: usize> SparseIndex<N> {
         let mut newest = self.newest.lock();
         self.entries.fetch_min(entry_count, Ordering::AcqRel);
         newest.truncate(self.len());
+        let mut window = self.window.lock();
+        (window.first_index, window.entries) = (0, Vec::new());
+        window.generation += 1;
     }
 
     /// Whether the index file ends with the last entry, as after [`SparseIndex::trim_file`].
@@ -272,7 +323,7 @@ impl<const N: usize> SparseIndex<N> {
 mod tests {
     use super::*;
     use crate::log::file_cache::FileLimits;
-    use crate::os::disk::{Disk, TempDir};
+    use crate::os::disk::{Disk, TempDir, with_nonblocking_reads};
 
     #[test]
     fn an_index_file_has_its_full_size_until_it_is_trimmed() {
@@ -300,6 +351,33 @@ mod tests {
             (again.len(), again.read(9).unwrap()),
             (10, 18u64.to_be_bytes())
         );
+    }
+
+    #[test]
+    fn a_reader_that_goes_on_seldom_reads_the_file_and_sees_no_removed_entry() {
+        let dir = TempDir::new();
+        let cache = FileCache::new(Disk, FileLimits::with_slots(4));
+        let index = SparseIndex::<8>::open(&cache, dir.path().join("i"), 0, 1 << 20).unwrap();
+        let fill = |step: u64| {
+            for n in index.len() as u64..3000 {
+                index.push((n * step).to_be_bytes()).unwrap();
+            }
+            index.trim_file().unwrap();
+        };
+        let below = |wanted: u64| index.partition_point(|it| u64::from_be_bytes(*it) < wanted);
+        fill(1);
+        let mut reads = 0;
+        for wanted in 0..3000 {
+            // A search that needs the closed file fails.
+            index.file().close();
+            let found = with_nonblocking_reads(|| below(wanted));
+            reads += usize::from(found.is_err());
+            assert_eq!(found.or_else(|_| below(wanted)).unwrap() as u64, wanted);
+        }
+        assert_eq!(reads, 12);
+        index.truncate(2900);
+        fill(2);
+        assert_eq!(below(2950).unwrap(), 2900);
     }
 
     #[test]

@@ -35,21 +35,21 @@ impl OffsetIndex {
         self.push(entry)
     }
 
-    /// The index entry with the largest offset that is not above `offset`. Without such an entry,
-    /// it is the start of the segment.
-    pub(crate) fn lookup(&self, offset: i64) -> Result<OffsetPosition, Fault> {
-        let after = self.partition_point(|entry| self.parse_entry(entry).offset <= offset)?;
-        self.entry_before(after)
+    /// The index entry with the largest offset that is not above `offset`, and the next one. Without
+    /// such an entry, the first is the start of the segment.
+    pub(crate) fn lookup(
+        &self,
+        offset: i64,
+    ) -> Result<(OffsetPosition, Option<OffsetPosition>), Fault> {
+        let found = self.search(|entry| self.parse_entry(entry).offset <= offset)?;
+        let [before, after] = [found.before, found.after].map(|it| Some(self.parse_entry(&it?)));
+        Ok((before.map_or_else(|| self.entry_before(0), Ok)?, after))
     }
 
     /// The offset of the first index entry whose position is at least `position`.
     pub(crate) fn offset_at_or_after(&self, position: u64) -> Result<Option<i64>, Fault> {
-        let at =
-            self.partition_point(|entry| u64::from(self.parse_entry(entry).position) < position)?;
-        if at >= self.len() {
-            return Ok(None);
-        }
-        Ok(Some(self.parse_entry(&self.read(at)?).offset))
+        let found = self.search(|entry| u64::from(self.parse_entry(entry).position) < position)?;
+        Ok(found.after.map(|entry| self.parse_entry(&entry).offset))
     }
 
     /// The last index entry; the start of the segment if the index is empty.

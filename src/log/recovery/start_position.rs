@@ -86,7 +86,7 @@ fn recent_producers_before(segment: &Segment, position: u64) -> Result<Producers
     let mut recent = Producers::default();
     let from = position.saturating_sub(RETRY_WINDOW_BYTES);
     let from = match segment.offset_index.offset_at_or_after(from)? {
-        Some(offset) if from > 0 => segment.offset_index.lookup(offset)?.position.into(),
+        Some(offset) if from > 0 => segment.offset_index.lookup(offset)?.0.position.into(),
         Some(_) | None => 0,
     };
     if position - from > 2 * RETRY_WINDOW_BYTES {

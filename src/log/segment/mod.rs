@@ -24,6 +24,7 @@ use super::index::time_index::{TimeIndex, TimestampOffset};
 use super::index::txn_index::TxnIndex;
 use super::layout::{self, SegmentFile};
 use crate::os::disk::File;
+use crate::protocol::records::batch::HEADER_LEN;
 use recent_batches::{BatchLocation, RecentBatches};
 use scan::{BatchScanner, SEARCH_CHUNK_BYTES, ScanError, ScannedBatch};
 
@@ -236,7 +237,15 @@ impl Segment {
         if self.size() == 0 {
             return Ok(None);
         }
-        let mut scan = self.scan_near(offset, SEARCH_CHUNK_BYTES)?;
+        let (entry, next) = self.offset_index.lookup(offset)?;
+        // The batch starts at one of the two entries, or between them.
+        let between = next.and_then(|next| next.position.checked_sub(entry.position));
+        let between = between.map_or(usize::MAX, |bytes| bytes as usize);
+        let chunk_bytes = match between <= 2 * SEARCH_CHUNK_BYTES {
+            true => between + HEADER_LEN,
+            false => SEARCH_CHUNK_BYTES,
+        };
+        let mut scan = self.scan_from_entry(entry, chunk_bytes)?;
         while let Some(found) = self.next_batch(&mut scan)? {
             if found.last_offset >= offset {
                 return Ok(Some(found));
@@ -289,7 +298,14 @@ impl Segment {
     /// segment. An entry contains the last offset of one write, and older releases wrote several
     /// batches at once.
     pub(crate) fn scan_near(&self, offset: i64, chunk_bytes: usize) -> Result<BatchScanner, Fault> {
-        let entry = self.offset_index.lookup(offset)?;
+        self.scan_from_entry(self.offset_index.lookup(offset)?.0, chunk_bytes)
+    }
+
+    fn scan_from_entry(
+        &self,
+        entry: OffsetPosition,
+        chunk_bytes: usize,
+    ) -> Result<BatchScanner, Fault> {
         let mut scan = self.scan_from(entry.position.into(), chunk_bytes)?;
         if entry.position == 0 {
             return Ok(scan);
@@ -303,7 +319,7 @@ impl Segment {
         };
         match fits {
             true => Ok(scan),
-            false => self.scan_from(0, chunk_bytes),
+            false => self.scan_from(0, chunk_bytes.max(SEARCH_CHUNK_BYTES)),
         }
     }
 
