@@ -34,6 +34,7 @@ use crate::base::version;
 use crate::config::BrokerConfig;
 use crate::config::markdown::options_as_markdown;
 use crate::http::metrics_as_markdown;
+use crate::os::code_pages;
 use crate::os::limits;
 use crate::server::node::Node;
 use crate::tools;
@@ -243,6 +244,7 @@ async fn run_node(config: BrokerConfig) -> ExitCode {
         },
         () = signals.received() => return ExitCode::SUCCESS,
     };
+    code_pages::release();
     let code = tokio::select! {
         () = signals.received() => ExitCode::SUCCESS,
         () = node.wait_for_failure() => ExitCode::FAILURE,

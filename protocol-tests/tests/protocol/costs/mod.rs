@@ -7,5 +7,6 @@ mod idle_connections_are_cheap;
 mod idle_partitions_are_not_read;
 mod many_acls_are_cheap;
 mod metrics_are_cheap;
+mod new_nodes_are_small;
 mod requests_stay_within_their_cost_limits;
 mod thousands_of_partitions_need_few_descriptors;
