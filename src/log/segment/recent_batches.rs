@@ -109,6 +109,10 @@ impl RecentBatches {
             return None;
         }
         let below = |batch: &RecentBatch| batch.last_offset() < offset;
+        // Most reads end at the end of the log, and each step of a search misses the processor's cache.
+        if self.batches.back().is_some_and(below) {
+            return Some(self.batches.len());
+        }
         Some(self.batches.partition_point(below))
     }
 }
