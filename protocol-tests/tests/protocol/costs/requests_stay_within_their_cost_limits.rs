@@ -17,10 +17,10 @@ const REQUESTS: u64 = 2048;
 const FETCH: i32 = 1 << 20;
 
 /// The allocations of a request when the limit was set, plus a tenth.
-const PRODUCE_ALLOCATIONS: f64 = 14.0;
+const PRODUCE_ALLOCATIONS: f64 = 7.0;
 const FETCH_ALLOCATIONS: f64 = 21.0;
 /// The instructions with the profile `dev`, plus a third: libraries choose code by processor.
-const PRODUCE_INSTRUCTIONS: f64 = 25_000.0;
+const PRODUCE_INSTRUCTIONS: f64 = 16_000.0;
 const FETCH_INSTRUCTIONS: f64 = 38_000.0;
 
 fn produce_load(broker: &Broker, batch: Batch, depth: usize) -> ProduceLoad {
@@ -80,7 +80,7 @@ fn a_request_takes_few_system_calls() {
     skip_unless_barnabas!();
     let broker = Broker::start();
     let alone = produce_load(&broker, Batch::new(BATCH, 16), 1);
-    check_system_calls(&broker, "a Produce of 16 KiB", (REQUESTS, 3.5), || {
+    check_system_calls(&broker, "a Produce of 16 KiB", (REQUESTS, 3.2), || {
         produce::run(&alone)
     });
 
@@ -88,7 +88,7 @@ fn a_request_takes_few_system_calls() {
     check_system_calls(
         &broker,
         "a Produce of 16 KiB among others",
-        (REQUESTS, 3.0),
+        (REQUESTS, 1.5),
         || produce::run(&pipelined),
     );
 
@@ -107,7 +107,8 @@ fn a_request_takes_few_system_calls() {
         consume::run(&drain)
     });
 
-    for (kib, most) in [(64, 4.2), (16, 3.2)] {
+    // Two calls around a sendfile of 64 KiB save a packet, which costs more than they do.
+    for (kib, most) in [(64, 6.2), (16, 3.2)] {
         let mut drain = drain.clone();
         drain.fetch_bytes = kib << 10;
         drain.bytes = fetches * (kib << 10) as u64;
@@ -130,7 +131,7 @@ fn a_fetch_of_old_batches_takes_few_system_calls() {
     long.requests = 17_000;
     produce::run(&long).unwrap();
     let mut drain = fetch_load(&long, FETCHES * (64 << 10));
-    for (kib, most) in [(64, 9.0), (16, 7.0)] {
+    for (kib, most) in [(64, 7.5), (16, 4.5)] {
         drain.fetch_bytes = kib << 10;
         drain.bytes = FETCHES * (kib << 10) as u64;
         // The first fetch opens the index file.
