@@ -105,8 +105,8 @@ pub(in crate::api) async fn fetch(
     let requested = partitions::requested_partitions(&ctx, &request);
     let sessions = &ctx.broker.fetch_sessions;
     let now = clock::now();
-    let options = ctx.node.options.current();
-    let selects = options.config.selects_replicas_by_rack();
+    let options = ctx.node.options.startup_config();
+    let selects = options.selects_replicas_by_rack();
     let rack = ClientRack::new(&ctx, &request.rack_id, selects && !request.is_replication());
     let conditions = read_conditions(&ctx, &request, &rack);
     let opened = sessions.new_context(&request, by_id, requested, conditions, ctx.image(), now);
@@ -122,7 +122,7 @@ pub(in crate::api) async fn fetch(
         .throttle
         .as_ref()
         .map_or(i32::MAX, |it| it.fetch_bytes_max());
-    let limits = FetchLimits::from_request(&request, options.config.fetch_max_bytes.min(of_quota));
+    let limits = FetchLimits::from_request(&request, options.fetch_max_bytes.min(of_quota));
     let mut fetch = PendingFetch {
         rack,
         needs_high_watermarks: selects && client.is_follower(),

@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 
 use crate::base::FastMap;
 use crate::metadata::image::MetadataImage;
+use crate::os::per_worker::ReadMostly;
 use crate::os::random;
 use crate::protocol::error::ErrorCode;
 use crate::replica::partition::Partition;
@@ -40,7 +41,7 @@ const FINAL_EPOCH: i32 = -1;
 
 pub(crate) struct FetchSessionCache {
     sessions_max: usize,
-    sessions: Mutex<HashMap<i32, CachedSession>>,
+    sessions: Box<ReadMostly<HashMap<i32, CachedSession>>>,
 }
 
 /// A fetch session in the cache, with the data that determines when it is evicted.
@@ -48,21 +49,29 @@ struct CachedSession {
     session: Arc<Mutex<FetchSession>>,
     is_follower: bool,
     created: Instant,
-    last_used: Instant,
-    /// The number of partitions in the session when it was last used.
+    last_use: Mutex<LastUse>,
+}
+
+struct LastUse {
+    at: Instant,
+    /// The number of partitions in the session.
     size: usize,
 }
 
 impl CachedSession {
+    fn last_used(&self) -> Instant {
+        self.last_use.lock().at
+    }
+
     /// Whether this session may be evicted for a new one of higher rank. A follower's session may
     /// replace a consumer's at once; otherwise this session must be old enough.
     fn may_be_evicted_for(&self, is_follower: bool) -> bool {
-        let aged = self.last_used.duration_since(self.created) > SESSION_EVICTION_AGE;
+        let aged = self.last_used().duration_since(self.created) > SESSION_EVICTION_AGE;
         aged || (is_follower && !self.is_follower)
     }
 
     fn eviction_rank(&self, id: i32) -> (bool, usize, i32) {
-        (self.is_follower, self.size, id)
+        (self.is_follower, self.last_use.lock().size, id)
     }
 }
 
@@ -172,7 +181,7 @@ impl FetchSessionCache {
     pub(crate) fn new(slots: i32) -> Self {
         Self {
             sessions_max: usize::try_from(slots).unwrap_or(0),
-            sessions: Mutex::default(),
+            sessions: Box::default(),
         }
     }
 
@@ -218,20 +227,19 @@ impl FetchSessionCache {
     fn close(&self, id: i32) {
         if id != NO_SESSION {
             // The partitions of a large session are released without the lock of the cache.
-            let closed = self.sessions.lock().remove(&id);
+            let closed = self.sessions.write().remove(&id);
             drop(closed);
         }
     }
 
     fn find(&self, id: i32) -> Option<Arc<Mutex<FetchSession>>> {
-        let sessions = self.sessions.lock();
+        let sessions = self.sessions.read();
         sessions.get(&id).map(|slot| slot.session.clone())
     }
 
     fn record_session_use(&self, id: i32, size: usize, now: Instant) {
-        if let Some(slot) = self.sessions.lock().get_mut(&id) {
-            slot.last_used = now;
-            slot.size = size;
+        if let Some(slot) = self.sessions.read().get(&id) {
+            *slot.last_use.lock() = LastUse { at: now, size };
         }
     }
 
@@ -243,7 +251,7 @@ impl FetchSessionCache {
         partitions: impl ExactSizeIterator<Item = (RequestedPartition, &'a PartitionData)>,
         now: Instant,
     ) -> i32 {
-        let mut cache = self.sessions.lock();
+        let mut cache = self.sessions.write();
         let size = partitions.len();
         if cache.len() >= self.sessions_max && !evict_session(&mut cache, is_follower, size, now) {
             return NO_SESSION;
@@ -275,8 +283,7 @@ impl FetchSessionCache {
             session: Arc::new(Mutex::new(session)),
             is_follower,
             created: now,
-            last_used: now,
-            size,
+            last_use: Mutex::new(LastUse { at: now, size }),
         };
         cache.insert(id, slot);
         id
@@ -290,9 +297,9 @@ fn evict_session(
     size: usize,
     now: Instant,
 ) -> bool {
-    let stalest = cache.iter().min_by_key(|(_, slot)| slot.last_used);
+    let stalest = cache.iter().min_by_key(|(_, slot)| slot.last_used());
     let stale =
-        stalest.filter(|(_, slot)| now.duration_since(slot.last_used) > SESSION_EVICTION_AGE);
+        stalest.filter(|(_, slot)| now.duration_since(slot.last_used()) > SESSION_EVICTION_AGE);
     let victim = stale.map(|(id, _)| *id).or_else(|| {
         let sessions = cache.iter();
         let evictable = sessions.filter(|(_, slot)| slot.may_be_evicted_for(is_follower));
