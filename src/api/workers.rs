@@ -56,10 +56,9 @@ struct MetadataCopy {
 
 impl MetadataCopy {
     /// This check only reads shared memory, unlike `borrow`.
-    fn release_if_outdated(&mut self) {
-        if self.source.has_changed().unwrap_or(true) {
-            self.seen = None;
-        }
+    fn take_outdated(&mut self) -> Option<WorkerRef<PublishedImage>> {
+        self.seen
+            .take_if(|_| self.source.has_changed().unwrap_or(true))
     }
 }
 
@@ -73,7 +72,7 @@ impl MetadataCopies {
 
     fn newest(&self) -> WorkerRef<PublishedImage> {
         let mut copy = self.0.own().lock();
-        copy.release_if_outdated();
+        copy.take_outdated();
         let MetadataCopy { source, seen } = &mut *copy;
         let read = || WorkerRef::new(source.borrow_and_update().clone());
         seen.get_or_insert_with(read).clone()
@@ -87,7 +86,9 @@ async fn release_outdated(
 ) {
     while source.changed().await.is_ok() {
         for copy in copies.0.all() {
-            copy.lock().release_if_outdated();
+            // Freeing an image may take a while, so it happens after the lock is released.
+            let outdated = copy.lock().take_outdated();
+            drop(outdated);
         }
     }
 }

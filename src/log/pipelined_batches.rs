@@ -10,21 +10,27 @@ use crate::protocol::records::batch::BatchHeader;
 type BorrowedBatch<'a> = ValidatedBatch<&'a [u8]>;
 
 impl Log {
-    /// Appends batches in their order. The results end with the first fault: the batches after it
-    /// are not appended.
+    /// Appends batches in their order. With `stops_at_error`, the results end with the first error,
+    /// and the batches after it are not appended.
     pub(crate) fn append_all(
         &mut self,
         batches: &[BorrowedBatch<'_>],
         context: AppendContext,
+        stops_at_error: bool,
     ) -> Vec<Result<LogAppendInfo, AppendError>> {
-        let mut results = Vec::with_capacity(batches.len());
+        let (mut results, mut may_share) = (Vec::with_capacity(batches.len()), true);
         while let rest @ [first, ..] = &batches[results.len()..]
-            && !matches!(results.last(), Some(Err(AppendError::Fault(_))))
+            && !(stops_at_error && matches!(results.last(), Some(Err(_))))
         {
-            match self.write_together(rest, context, &mut results) {
-                Ok(true) => {}
-                Ok(false) => results.push(self.append_validated(*first, context)),
-                Err(fault) => results.push(Err(fault.into())),
+            match may_share.then(|| self.write_together(rest, context, &mut results)) {
+                Some(Ok(true)) => {}
+                Some(Ok(false)) | None => results.push(self.append_validated(*first, context)),
+                // On a nearly full disk, a later batch must not get the space that an earlier one fits.
+                Some(Err(fault)) if fault.is_transient() => may_share = false,
+                Some(Err(fault)) => {
+                    results.push(Err(fault.into()));
+                    may_share = false;
+                }
             }
         }
         results

@@ -15,6 +15,7 @@ fn append_all(
     log: &mut Log,
     records: &[Bytes],
     context: AppendContext,
+    stops_at_error: bool,
 ) -> Vec<Result<LogAppendInfo, AppendError>> {
     let rules = ValidationContext {
         config: &log.config(),
@@ -25,7 +26,7 @@ fn append_all(
     };
     let valid = |records| validate_in_place(records, &rules, 0).unwrap();
     let batches: Vec<_> = records.iter().map(|records| valid(&records[..])).collect();
-    log.append_all(&batches, context)
+    log.append_all(&batches, context, stops_at_error)
 }
 
 /// Mostly the next batch of one of two producers, but also retries, gaps and transactions.
@@ -68,7 +69,7 @@ fn results_and_files_equal_those_of_single_appends() {
             let records: Vec<_> = records.collect();
             let expected = records.iter().map(|it| single.append(it, context));
             let expected: Vec<_> = expected.collect();
-            let results = append_all(&mut together, &records, context);
+            let results = append_all(&mut together, &records, context, false);
             assert_eq!(format!("{results:?}"), format!("{expected:?}"));
         }
         assert_eq!(single.active_producers(), together.active_producers());
@@ -78,25 +79,45 @@ fn results_and_files_equal_those_of_single_appends() {
     }
 }
 
-#[test]
-fn the_batches_of_a_producer_take_one_write_that_fails_as_a_whole() {
+/// Appends batches with these sequences after a first one. Returns their offsets, -1 for an error,
+/// and the number of operations on the disk.
+fn offsets_of(sequences: &[i32], failure: Option<Failure>, stops: bool) -> (Vec<i64>, usize) {
     let dir = TempDir::new();
     let mut log = open_crashed(dir.path(), LogConfig::default());
-    append(&mut log, &batch(1, 20));
-    let records: Vec<_> = (0..5).map(|n| producer_batch(7, n, 1, false)).collect();
-    let before = files_of(dir.path());
-
+    append(&mut log, &producer_batch(7, 0, 1, false));
+    let records = sequences.iter().map(|n| producer_batch(7, *n, 1, false));
+    let records: Vec<_> = records.collect();
     sim_disk::start_recording_in(dir.path()).unwrap();
-    sim_disk::fail_after(0, Failure::Full);
-    let refused = append_all(&mut log, &records, client_append(0));
-    sim_disk::stop_recording();
-    assert!(matches!(refused[..], [Err(AppendError::Fault(_))]));
-    assert!(files_of(dir.path()) == before && !log.has_producers());
-
-    sim_disk::start_recording_in(dir.path()).unwrap();
-    let results = append_all(&mut log, &records, client_append(0));
+    if let Some(failure) = failure {
+        sim_disk::fail_after(0, failure);
+    }
+    let results = append_all(&mut log, &records, client_append(0), stops);
     let operations = sim_disk::stop_recording();
-    assert_eq!(operations.len() - operations.initial_len(), 1);
-    let offsets = results.into_iter().map(|it| it.unwrap().first_offset);
-    assert_eq!(offsets.collect::<Vec<_>>(), [1, 2, 3, 4, 5]);
+    let offsets = results.into_iter();
+    let offsets: Vec<_> = offsets
+        .map(|it| it.map_or(-1, |it| it.first_offset))
+        .collect();
+    let end = offsets.iter().fold(0, |end, offset| end.max(*offset)) + 1;
+    drop(log);
+    let recovered = open_crashed(dir.path(), LogConfig::default());
+    assert_eq!(recovered.log_end_offset(), end);
+    (offsets, operations.len() - operations.initial_len())
+}
+
+#[test]
+fn the_batches_of_a_producer_take_one_write() {
+    assert_eq!(offsets_of(&[1, 2, 3], None, false), (vec![1, 2, 3], 1));
+}
+
+#[test]
+fn batches_that_do_not_fit_the_disk_together_are_tried_in_their_order() {
+    let offsets = |failure| offsets_of(&[1, 2, 3], Some(failure), false).0;
+    assert_eq!(offsets(Failure::Full), [1, 2, 3]);
+    assert_eq!(offsets(Failure::Broken), [-1, -1, -1]);
+}
+
+#[test]
+fn an_error_can_end_the_appends() {
+    assert_eq!(offsets_of(&[1, 5, 2], None, false).0, [1, -1, 2]);
+    assert_eq!(offsets_of(&[1, 5, 2], None, true).0, [1, -1]);
 }

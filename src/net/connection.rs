@@ -14,6 +14,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use tokio::task::coop;
 use tracing::{debug, warn};
 
 use super::authenticate::{
@@ -393,26 +394,33 @@ impl<S: Service> Connection<S> {
 
     /// Executes the next request as far as possible without waiting, and perhaps some after it.
     async fn execute(&mut self, size: usize, taken: ReservedBytes) -> Result<(), CloseConnection> {
-        // Requests that never wait must not keep the thread.
-        tokio::task::coop::consume_budget().await;
         let permit = self.context.budget.request_permit().await;
-        let received = Received {
+        let immediate = Received {
             bytes: self.frames.received(),
             count_max: self.context.queued_responses_max - self.responses.len(),
             size_max: self.context.service.frame_limit(),
         };
-        let mut queued = Ok(());
+        let (mut count, mut closing) = (0_usize, None);
         let mut queue = |reply| match reply {
-            Ok(reply) if queued.is_ok() => {
-                push_reply(&mut self.responses, &mut self.unsent_bytes, reply)
+            Ok(reply) => {
+                push_reply(&mut self.responses, &mut self.unsent_bytes, reply);
+                count += 1;
             }
-            Err(close) if queued.is_ok() => queued = Err(close),
-            Ok(_) | Err(_) => {}
+            Err(close) => closing = Some(close),
         };
         let service = &self.context.service;
-        if let Some(bytes) = service.call_immediately(&self.session, received, &mut queue) {
+        if let Some(bytes) = service.call_immediately(&self.session, immediate, &mut queue) {
+            drop((permit, taken));
             self.frames.discard(bytes);
-            return queued;
+            closing.map_or(Ok(()), Err)?;
+            // Requests that never wait must keep neither the thread nor its read buffer.
+            for _ in 0..count {
+                if !coop::has_budget_remaining() {
+                    release_buffer(&mut self.frames);
+                }
+                coop::consume_budget().await;
+            }
+            return Ok(());
         }
         let frame = self.frames.remove_frame(size);
         let mut reply = self.context.service.call(&self.session, frame);
@@ -630,7 +638,7 @@ async fn close_after_client(stream: &TcpStream, tasks: &Tasks) {
             match stream.try_read(&mut unread) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Ok(0) | Err(_) => return,
-                Ok(_) => tokio::task::coop::consume_budget().await,
+                Ok(_) => coop::consume_budget().await,
             }
         }
     };

@@ -86,7 +86,7 @@ pub(crate) struct Received<'a> {
     pub(crate) size_max: usize,
 }
 
-/// Takes the replies to requests in their order.
+/// Takes the replies to requests in their order. An error is the last of them.
 pub(crate) type Replies<'a> = &'a mut dyn FnMut(Result<EncodedReply, CloseConnection>);
 
 /// The outcome of a request: its encoded response, now or later, or none.

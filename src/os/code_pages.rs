@@ -2,7 +2,8 @@
 //!
 //! For each page of code that a process touches, the kernel maps 64 KiB or more around it. The start
 //! runs a little of nearly every module, so most of the binary then counts as resident, although the
-//! node never runs it again. Unmapped pages stay in the page cache, and return without a disk read.
+//! node never runs it again. Unmapping frees no memory by itself: the pages become ordinary page
+//! cache, which the kernel may reuse first, and requests map the code that they need again.
 #![expect(unsafe_code, reason = "no crate has a safe madvise(2)")]
 
 use std::fs;

@@ -1,7 +1,7 @@
 //! Values of which each worker thread has its own copy.
 //!
 //! A lock or a reference count that all requests use is a write to one cache line, and cores can only
-//! do these one after the other. With a copy for each worker, requests share nothing that they write.
+//! do these one after the other. A copy for each worker lets them work side by side.
 #![expect(unsafe_code, reason = "implementing a raw lock is unsafe")]
 
 use std::cell::Cell;

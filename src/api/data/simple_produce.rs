@@ -45,7 +45,7 @@ pub(in crate::api) fn produce_immediately<'a>(
         taken.push(request);
         request.records
     });
-    let appends = partition.append_immediately(batches, target.acks == -1)?;
+    let appends = partition.append_immediately(batches, target.acks)?;
     let mut executed = 0;
     for (request, result) in taken.iter().zip(appends.results) {
         // This only logs the decision, which the metadata of `ctx` keeps from changing.
@@ -67,8 +67,13 @@ pub(in crate::api) fn produce_immediately<'a>(
         outcomes.begin_topic(topic_response(target.topic), 1);
         outcomes.add(ctx, Ok(topic), target.partition, outcome);
         let reply = outcomes.into_reply(ctx, clock::now, target.timeout_ms);
-        replies(execution.finish::<ProduceRequest, ProduceResponseFrame>(reply));
+        let reply = execution.finish::<ProduceRequest, ProduceResponseFrame>(reply);
+        let closes = reply.is_err();
+        replies(reply);
         executed += SIZE_LEN + request.size;
+        if closes {
+            break;
+        }
     }
     Some(executed)
 }

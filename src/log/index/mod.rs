@@ -264,7 +264,7 @@ impl<const N: usize> SparseIndex<N> {
                 high = middle;
             }
         }
-        // Only the entries of a damaged index can contradict the steps above.
+        // Only a damaged index or a truncation meanwhile can contradict the steps above.
         let found = search_from(low.saturating_sub(1), SEARCH_BLOCK_ENTRIES + 2)?;
         Ok(found.unwrap_or(Neighbours {
             count_before: 0,

@@ -30,10 +30,10 @@ impl Partition {
     pub(crate) fn append_immediately<'a>(
         &self,
         batches: impl Iterator<Item = &'a [u8]>,
-        requires_min_isr: bool,
+        acks: i16,
     ) -> Option<ImmediateAppends> {
         let role = self.check_leader(-1).ok()?;
-        if requires_min_isr && !role.has_min_isr() {
+        if acks == -1 && !role.has_min_isr() {
             return None;
         }
         // Validating for a busy log would be in vain, but other appends must not wait for it.
@@ -43,16 +43,19 @@ impl Partition {
         let mut valid = Vec::new();
         let mut bytes_left = INLINE_BYTES;
         for records in batches {
-            // A compressed batch counts as if its records were much larger.
-            let weight = if batch::is_compressed(records) { 8 } else { 1 };
-            let Some(left) = bytes_left.checked_sub(records.len() * weight) else {
+            let Some(left) = bytes_left.checked_sub(records.len()) else {
                 break;
             };
             let Some(batch) = self.validate_immediately(records, &rules) else {
                 break;
             };
             valid.push(batch);
-            bytes_left = left;
+            // A compressed batch may have taken all the work that one call is allowed.
+            bytes_left = if batch::is_compressed(records) {
+                0
+            } else {
+                left
+            };
         }
         let has_producer = valid.iter().any(|it| it.header.has_producer_id());
         let mut log = self.try_lock_log().filter(|_| !valid.is_empty())?;
@@ -65,7 +68,8 @@ impl Partition {
             now_ms: clock::wall_ms(),
             verification: TransactionVerification::NotRequired,
         };
-        let results = log.append_all(&valid, context);
+        // Without a response, an error closes the connection before its next request.
+        let results = log.append_all(&valid, context, acks == 0);
         drop(log);
         if has_producer {
             self.schedule_producer_expiry();
@@ -115,7 +119,7 @@ mod tests {
     }
 
     fn appended(partition: &Partition, batches: &[&[u8]]) -> usize {
-        let appended = partition.append_immediately(batches.iter().copied(), true);
+        let appended = partition.append_immediately(batches.iter().copied(), -1);
         appended.map_or(0, |it| it.results.iter().flatten().count())
     }
 
@@ -147,7 +151,8 @@ mod tests {
         let dir = TempDir::new();
         let partition = prepared_leader(&dir).await;
         let (usual, inflating) = (compressed(50_000), compressed(INLINE_BYTES));
-        assert_eq!(appended(&partition, &[&usual, &inflating]), 1);
+        assert_eq!(appended(&partition, &[&usual, &usual]), 1);
+        assert_eq!(appended(&partition, &[&inflating]), 0);
         let skipped = (0..1000).take_while(|_| appended(&partition, &[&usual]) == 0);
         assert_eq!(skipped.count(), usize::from(SKIPPED_ATTEMPTS));
     }
