@@ -50,8 +50,8 @@ pub(crate) fn read_epochs(disk: Disk, path: &Path) -> Result<Vec<(i32, i64)>, Fa
     read_entries(disk, path, parse_epoch)
 }
 
-/// Writes a small file: [`Disk::write_atomically`], or [`Disk::write_in_place`] for a new file that
-/// is not needed yet after a crash.
+/// Writes a small file: [`Disk::write_atomically`], or [`Disk::overwrite_without_sync`] for a
+/// new file that is not needed yet after a crash.
 pub(crate) type WriteFile = fn(Disk, &Path, &[u8]) -> std::io::Result<()>;
 
 /// Replaces the leader epochs and their start offsets.

@@ -68,6 +68,9 @@ impl Log {
     /// Closes the log in order: trims the indexes, stores a producer snapshot, and flushes
     /// everything. Nothing may be appended afterwards.
     pub(crate) fn close(&mut self) -> Result<(), Fault> {
+        if self.has_unsynced_creation() {
+            self.sync_new_dir()?;
+        }
         if !self.is_modified {
             return Ok(());
         }

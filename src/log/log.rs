@@ -47,6 +47,8 @@ pub(crate) struct Log {
     pub(super) recent_batch_count: usize,
     /// Whether anything was written since the log was opened after an orderly stop.
     pub(super) is_modified: bool,
+    /// Whether this process has created the directory.
+    pub(super) is_dir_new: bool,
     pub(super) dir_durability: DirDurability,
     pub(super) epoch_file: EpochFile,
     /// Set until the first append creates the directory of the log.

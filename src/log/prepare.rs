@@ -56,6 +56,11 @@ impl Log {
         self.dir_durability == DirDurability::Durable
     }
 
+    /// Whether a power loss may leave the topic id empty, which fails the whole directory in Kafka.
+    pub(super) fn has_unsynced_creation(&self) -> bool {
+        self.is_dir_new && !self.is_dir_durable() && !self.is_creation_pending()
+    }
+
     /// Whether a sync of this file system covers the log.
     pub(super) fn is_in(&self, file_system: &FileSystem) -> bool {
         file_system.contains(&self.active_segment().log.path())

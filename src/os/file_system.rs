@@ -46,7 +46,7 @@ impl FileSystem {
         })
     }
 
-    /// Whether a file exists in this file system, and not behind a link or a mount point.
+    /// Whether a file exists, and is on the device of this file system.
     pub(crate) fn contains(&self, path: &Path) -> bool {
         fs::metadata(path).is_ok_and(|meta| meta.dev() == self.device)
     }

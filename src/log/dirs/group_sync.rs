@@ -63,7 +63,10 @@ impl GroupSync {
 
     /// Closes logs like [`Log::close`].
     pub(super) fn close_logs(&self, mut logs: Vec<&Mutex<Log>>) -> Result<(), Fault> {
-        logs.retain(|log| log.lock().is_modified);
+        logs.retain(|log| {
+            let log = log.lock();
+            log.is_modified || log.has_unsynced_creation()
+        });
         if let Some(file_system) = self.file_system_for(logs.len()) {
             let is_covered = |log: &&Mutex<Log>| log.lock().is_in(&file_system);
             let (covered, others): (Vec<_>, Vec<_>) = logs.iter().copied().partition(is_covered);

@@ -7,7 +7,7 @@ use crate::base::{LeaderEpoch, TopicId, TopicPartition, Uuid};
 use crate::log::config::LogConfig;
 use crate::log::dirs::{LoadOptions, LogDirs, LogHandle};
 use crate::log::testkit::*;
-use crate::os::disk::TempDir;
+use crate::os::disk::{Disk, TempDir};
 use crate::os::random::TestRng;
 use crate::os::sim_disk::{self, Failure};
 
@@ -170,4 +170,21 @@ fn a_stop_is_clean_only_with_all_records_whichever_operation_fails() {
         clean_stops > 0,
         "a failed sync of the file system is no fault"
     );
+}
+
+#[test]
+fn empty_logs_have_their_topic_id_after_a_stop_and_a_power_loss() {
+    let (dir, after, mut rng) = (TempDir::in_memory(), TempDir::in_memory(), TestRng(1));
+    let (dirs, _logs) = create(dir.path());
+    assert!(dirs.close(1).is_empty());
+    let operations = sim_disk::stop_recording();
+    for _ in 0..20 {
+        let crashed = operations.crash_before(operations.len(), &mut |it| rng.next_below(it));
+        crashed.restore(dir.path(), after.path()).unwrap();
+        for index in 0..LOGS {
+            let path = format!("t-{index}/partition.metadata");
+            let content = |root: &TempDir| Disk.read(&root.path().join(&path)).unwrap();
+            assert_eq!(content(&after), content(&dir));
+        }
+    }
 }

@@ -199,6 +199,7 @@ pub(crate) fn create(options: &LogOpenOptions) -> Result<Log, Fault> {
     let mut log = build_log(options, vec![segment], ends, LeaderEpochs::default());
     // Closing the log must release the preallocated space, even if nothing is appended.
     log.is_modified = options.config.preallocate;
+    log.is_dir_new = true;
     Ok(log)
 }
 
@@ -251,6 +252,7 @@ fn build_log(
         flush: flush_state::FlushState::new(offset_range.1),
         recent_batch_count: 0,
         is_modified: false,
+        is_dir_new: false,
         dir_durability: DirDurability::Unsynced,
         epoch_file: EpochFile::default(),
         pending_creation: None,
