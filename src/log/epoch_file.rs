@@ -9,6 +9,7 @@
 //! |---|---|
 //! | a flush raises the recovery point, which includes an orderly stop | a recovery skips the batch |
 //! | the segment is closed | compaction or a power loss may remove the batch, but not later ones |
+//! | a batch is written with `flush.messages` | a full disk would refuse a batch that stays in the log |
 //! | a batch follows an epoch that is greater than its own | a recovery would ignore its epoch |
 //!
 //! An epoch without records is not needed after a restart.
@@ -83,7 +84,12 @@ impl Log {
     /// Whether the next append writes the file. It does so somewhat ahead of the end of a segment,
     /// because that is known before the batch, when the caller chooses a thread that may wait.
     pub(super) fn is_epoch_file_due(&mut self, now_ms: impl FnOnce() -> i64) -> bool {
-        self.epoch_file.is_outdated || (self.has_unstored_epochs() && self.is_roll_near(now_ms()))
+        // A flush that a response waits for must not fail for lack of space after the batch is written.
+        let is_flush_near = self.epochs.latest() > self.epoch_file.latest
+            && self.config().flush_messages != i64::MAX;
+        self.epoch_file.is_outdated
+            || is_flush_near
+            || (self.has_unstored_epochs() && self.is_roll_near(now_ms()))
     }
 
     pub(super) fn store_epochs_if_due(&mut self, now_ms: i64) -> Result<(), Fault> {

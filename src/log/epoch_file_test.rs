@@ -124,3 +124,27 @@ fn after_a_power_loss_each_epoch_starts_where_it_did() {
         }
     });
 }
+
+#[test]
+fn a_recovery_replaces_a_damaged_file() {
+    let dir = TempDir::new();
+    let mut log = open_crashed(dir.path(), roomy());
+    append(&mut log, &batch(1, 10));
+    drop(log);
+    write_file(&dir.path().join(LEADER_EPOCHS), &[0; 8]);
+    let _log = open_crashed(dir.path(), roomy());
+    assert_eq!(stored(dir.path()), [(0, 0)]);
+}
+
+#[test]
+fn with_required_flushes_the_epoch_is_stored_before_its_batch() {
+    let dir = TempDir::new();
+    let config = LogConfig {
+        flush_messages: 1,
+        ..roomy()
+    };
+    let mut log = open_crashed(dir.path(), config);
+    append(&mut log, &batch(1, 10));
+    log.append(&batch(1, 10), client_append(2)).unwrap();
+    assert_eq!(stored(dir.path()), [(0, 0), (2, 1)]);
+}

@@ -110,7 +110,7 @@ impl Log {
             .set_first_open_txn_offset(copy.producers.first_open_txn_offset());
     }
 
-    /// Syncs a complete copy to disk, including leader epochs that have no records.
+    /// Gives a complete copy the leader epochs of this log, and syncs it to disk.
     pub(super) fn complete_copy(&self, copy: &mut Self) -> Result<(), Fault> {
         debug_assert_eq!(self.log_end_offset(), copy.log_end_offset());
         copy.sync_new_dir()?;

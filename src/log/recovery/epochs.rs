@@ -29,7 +29,8 @@ pub(super) fn correct_epochs(log: &mut Log, stored: &[(i32, i64)]) -> Result<(),
         .flush
         .recovery_point()
         .max(log.active_segment().base_offset);
-    match epochs.entries().strip_prefix(stored) {
+    let is_intact = !log.epoch_file.is_outdated;
+    match epochs.entries().strip_prefix(stored).filter(|_| is_intact) {
         Some([]) => {}
         Some([(_, first), ..]) if *first >= unflushed => {
             log.is_modified = true;

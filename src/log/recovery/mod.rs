@@ -99,6 +99,7 @@ pub(crate) fn open(
         }
     }
     let stored = load_epochs(&mut options)?;
+    let (is_epoch_file_damaged, stored) = (stored.is_none(), stored.unwrap_or_default());
     let mut epochs = LeaderEpochs::load(stored.iter().copied());
     let recovered = if options.had_clean_shutdown {
         None
@@ -128,6 +129,7 @@ pub(crate) fn open(
         log.dir_durability = DirDurability::Durable;
     }
     log.epoch_file.latest = stored.last().map(|(epoch, _)| LeaderEpoch(*epoch));
+    log.epoch_file.is_outdated = is_epoch_file_damaged;
     for segment in reindexed {
         log.flush.add_closed_segment(segment);
     }
@@ -159,18 +161,18 @@ pub(crate) fn open(
     Ok(log)
 }
 
-/// Reads the leader epoch checkpoint. A crash cannot damage it, because it is replaced by a rename.
-/// If it is damaged anyway, the epochs are read from all batches.
-fn load_epochs(options: &mut LogOpenOptions) -> Result<Vec<(i32, i64)>, Fault> {
+/// Reads the leader epoch checkpoint. A crash can only damage that of a log without batches. Returns
+/// `None` for a damaged file, whose epochs are then read from all batches.
+fn load_epochs(options: &mut LogOpenOptions) -> Result<Option<Vec<(i32, i64)>>, Fault> {
     let path = options.dir.join(LEADER_EPOCHS);
     match checkpoint::read_epochs(options.cache.disk(), &path) {
         Err(fault @ Fault::Malformed { .. }) => {
             warn!(partition = %options.partition, %fault, "the leader epoch checkpoint is corrupt; reading all batches");
             options.had_clean_shutdown = false;
             options.recovery_point = 0;
-            Ok(Vec::new())
+            Ok(None)
         }
-        stored => stored,
+        stored => stored.map(Some),
     }
 }
 
