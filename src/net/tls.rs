@@ -117,8 +117,12 @@ impl TlsConnection {
             }
             return Ok(len);
         }
-        let mut filled = 0;
+        let (mut filled, mut bytes_without_data) = (0, 0);
         while filled == 0 {
+            // rustls limits empty records and new keys, but not both in turn.
+            if bytes_without_data > KEPT_BYTES_MAX {
+                return Err(self.fail(Error::General("too many records without data".into())));
+            }
             if self.is_closed_by_client {
                 return Ok(0);
             }
@@ -133,8 +137,9 @@ impl TlsConnection {
             self.decrypted = excess;
             // There may be an alert about an error, or the answer to a request for new keys.
             let flushed = self.try_flush(stream);
-            if received? == 0 {
-                return Ok(0);
+            match received? {
+                0 => return Ok(0),
+                bytes => bytes_without_data += bytes,
             }
             flushed?;
         }
@@ -243,7 +248,9 @@ impl TlsConnection {
             true
         });
         received.drain(..done);
-        self.has_more_records &= !received.is_empty();
+        if received.is_empty() {
+            (received, self.has_more_records) = (Vec::new(), false);
+        }
         (self.received, self.decrypted) = (received, decrypted);
         processed
     }
