@@ -26,8 +26,9 @@ pub(super) struct LeaderContact {
     pub(super) is_log_verified: bool,
     /// The start of the epoch, or the last response before `responses` changed.
     fetched_at: Instant,
-    /// The responses of the fetcher, while its requests include the partition.
-    responses: Option<Arc<ResponseTime>>,
+    /// The responses of each fetcher whose requests include the partition. These are two while the
+    /// partition changes its fetcher.
+    responses: Vec<Arc<ResponseTime>>,
 }
 
 /// The time of the last response to a fetcher. Responses omit idle partitions, and count for them too.
@@ -54,17 +55,19 @@ impl LeaderContact {
         Self {
             is_log_verified: false,
             fetched_at: now,
-            responses: None,
+            responses: Vec::new(),
         }
     }
 
-    pub(super) fn share(&mut self, responses: Option<Arc<ResponseTime>>) {
-        (self.fetched_at, self.responses) = (self.last_response(), responses);
+    pub(super) fn share(&mut self, responses: &Arc<ResponseTime>, is_served: bool) {
+        self.fetched_at = self.last_response();
+        self.responses.retain(|it| !Arc::ptr_eq(it, responses));
+        self.responses.extend(is_served.then(|| responses.clone()));
     }
 
     fn last_response(&self) -> Instant {
-        let shared = self.responses.as_ref().and_then(|it| *it.0.lock());
-        shared.map_or(self.fetched_at, |at| at.max(self.fetched_at))
+        let shared = self.responses.iter().filter_map(|it| *it.0.lock());
+        shared.fold(self.fetched_at, Instant::max)
     }
 
     /// Returns `None` if the follower serves the consumer.

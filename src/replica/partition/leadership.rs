@@ -389,10 +389,11 @@ impl Leadership {
     pub(in crate::replica) fn share_responses(
         &mut self,
         epoch: LeaderEpoch,
-        responses: Option<Arc<ResponseTime>>,
+        responses: &Arc<ResponseTime>,
+        is_served: bool,
     ) -> Effects {
         if let Some(contact) = self.contact_in(epoch) {
-            contact.share(responses);
+            contact.share(responses, is_served);
         }
         Effects::default()
     }

@@ -450,12 +450,16 @@ fn a_follower_that_is_cut_off_or_out_of_sync_serves_only_the_records_that_it_has
     story.sleeps(1);
     assert_eq!(story.referrals(), [None, Some(false)]);
     let responses = Arc::<ResponseTime>::default();
-    let _ = story
-        .leadership
-        .share_responses(LeaderEpoch(1), Some(responses.clone()));
+    // The previous fetcher of the partition starts and ends later than the new one.
+    let previous = Arc::default();
+    for (fetcher, is_served) in [(&responses, true), (&previous, true), (&previous, false)] {
+        let _ = (story.leadership).share_responses(LeaderEpoch(1), fetcher, is_served);
+    }
     responses.set(story.now);
     assert_eq!(story.referrals(), [None; 2]);
-    let _ = story.leadership.share_responses(LeaderEpoch(1), None);
+    let _ = story
+        .leadership
+        .share_responses(LeaderEpoch(1), &responses, false);
     assert_eq!(story.referrals(), [None; 2]);
     story.sleeps(31);
     responses.set(story.now);

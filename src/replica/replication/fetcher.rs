@@ -1,5 +1,4 @@
-//! The task that copies partitions from one leader, with one request at a time
-//! (ReplicaFetcherThread).
+//! The task that copies partitions from one leader (ReplicaFetcherThread).
 //!
 //! A request costs only the *unsettled* partitions: those that are new, have just had a result, have
 //! failed, or are catching up. All others stay in the fetch session as they are.
@@ -65,7 +64,7 @@ pub(super) struct Fetcher {
     partitions: BTreeMap<PartitionKey, Followed>,
     /// The partitions whose place in the next request has to be decided.
     unsettled: BTreeSet<PartitionKey>,
-    /// The number of offline partitions of this node when the fetcher last looked for them.
+    /// How often a partition of this node had gone offline when the fetcher last looked for such.
     offline_count: u64,
     link: LeaderLink,
     /// The delays after requests that failed as a whole.
@@ -85,8 +84,8 @@ struct Followed {
     first_fetched_offset: i64,
     state: FetchState,
     throttle: FollowerThrottle,
-    /// Whether the responses of the fetcher count as contact with the leader for this partition.
-    shares_responses: bool,
+    /// The responses of the fetcher, while they count as contact with the leader for this partition.
+    shared_responses: Option<Arc<ResponseTime>>,
 }
 
 impl Followed {
@@ -99,11 +98,14 @@ impl Followed {
 
     /// Stores in the partition whether its leader serves it, which decides about reads of consumers.
     fn share_responses(&mut self, responses: Option<&Arc<ResponseTime>>) {
-        if std::mem::replace(&mut self.shares_responses, responses.is_some()) != responses.is_some()
-        {
-            let epoch = self.position.leader_epoch;
+        let (epoch, is_served) = (self.position.leader_epoch, responses.is_some());
+        if self.shared_responses.is_some() == is_served {
+            return;
+        }
+        let before = std::mem::replace(&mut self.shared_responses, responses.cloned());
+        if let Some(responses) = responses.or(before.as_ref()) {
             self.partition
-                .handle_event(|it, _| it.share_responses(epoch, responses.cloned()));
+                .handle_event(|it, _| it.share_responses(epoch, responses, is_served));
         }
     }
 
@@ -327,7 +329,7 @@ impl Fetcher {
             first_fetched_offset: position.log_end_offset,
             state: FetchState::new(),
             throttle: FollowerThrottle::default(),
-            shares_responses: false,
+            shared_responses: None,
         };
         self.partitions.insert(key, followed);
         self.unsettled.insert(key);
