@@ -55,6 +55,10 @@ use crate::protocol::fetch::FetchResponseFrame;
 use crate::replica::partition::wait_list::WaitRegistration;
 use crate::security::acl::{Operation, Resource};
 
+/// Each change makes a waiting request read its partitions again. After a failover, thousands change
+/// one by one, and a follower's next request is the cheaper way to skip them again.
+const REREAD_PARTITIONS_MAX: usize = 64;
+
 impl Refuse for FetchRequest {
     type Response = FetchResponseFrame;
 
@@ -230,7 +234,8 @@ impl PendingFetch {
     }
 
     /// Adds the skipped partitions that have changed to those that the request reads and waits for.
-    /// Returns false if the wait ends, because a replica is gone or the session has a newer request.
+    /// Returns false if the wait ends: a replica is gone, the session has a newer request, or a
+    /// follower's request has many partitions.
     fn add_changed(
         &mut self,
         waker: &Arc<Notify>,
@@ -248,6 +253,7 @@ impl PendingFetch {
         self.partitions
             .sort_by_key(|it| (it.is_refused(), it.requested.rank));
         has_replicas
+            && !(self.client.is_follower() && self.partitions.len() > REREAD_PARTITIONS_MAX)
     }
 
     fn deadline(&self) -> Instant {

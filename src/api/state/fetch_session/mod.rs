@@ -251,10 +251,15 @@ impl FetchSessionCache {
         partitions: impl ExactSizeIterator<Item = (RequestedPartition, &'a PartitionData)>,
         now: Instant,
     ) -> i32 {
+        // The partitions of an evicted session are released after the lock of the cache.
+        let evicted;
         let mut cache = self.sessions.write();
         let size = partitions.len();
-        if cache.len() >= self.sessions_max && !evict_session(&mut cache, is_follower, size, now) {
-            return NO_SESSION;
+        if cache.len() >= self.sessions_max {
+            evicted = evict_session(&mut cache, is_follower, size, now);
+            if evicted.is_none() {
+                return NO_SESSION;
+            }
         }
         let id = loop {
             let id = random::random_below(i32::MAX.unsigned_abs().into());
@@ -290,13 +295,13 @@ impl FetchSessionCache {
     }
 }
 
-/// Evicts a session for a new one with `size` partitions; returns false if none may be evicted.
+/// Evicts a session for a new one with `size` partitions; `None` if none may be evicted.
 fn evict_session(
     cache: &mut HashMap<i32, CachedSession>,
     is_follower: bool,
     size: usize,
     now: Instant,
-) -> bool {
+) -> Option<CachedSession> {
     let stalest = cache.iter().min_by_key(|(_, slot)| slot.last_used());
     let stale =
         stalest.filter(|(_, slot)| now.duration_since(slot.last_used()) > SESSION_EVICTION_AGE);
@@ -306,7 +311,7 @@ fn evict_session(
         let (id, slot) = evictable.min_by_key(|(id, slot)| slot.eviction_rank(**id))?;
         ((is_follower, size, 0) >= slot.eviction_rank(*id)).then_some(*id)
     });
-    victim.is_some_and(|id| cache.remove(&id).is_some())
+    cache.remove(&victim?)
 }
 
 impl FetchSession {
