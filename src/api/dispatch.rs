@@ -185,6 +185,7 @@ fn accept_request<H>(
         correlation_id,
         // A forwarded request is counted by its broker, and here as an Envelope.
         is_counted: matches!(origin, RequestOrigin::Connection),
+        shared_work: None,
         allows_pipelining: api.pipelining.allows(&frame),
     };
     let call = ReceivedRequest { facts, body: frame };

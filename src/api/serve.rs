@@ -110,6 +110,8 @@ pub(super) struct RequestFacts {
     pub(super) correlation_id: i32,
     /// Whether metrics count the request.
     pub(super) is_counted: bool,
+    /// The start and the end, by the stopwatch, of the work that several requests have shared.
+    pub(super) shared_work: Option<(u64, u64)>,
     /// Whether the next requests may be executed while the response to this one is pending.
     pub(super) allows_pipelining: bool,
 }
@@ -174,9 +176,12 @@ impl Execution {
         let client_id = context.client_id.as_deref();
         Self {
             meter: match &context.node.request_stats {
-                Some(stats) if call.is_counted => {
-                    Some(stats.begin(context.api_name, &context.session, client_id))
-                }
+                Some(stats) if call.is_counted => Some(stats.begin(
+                    context.api_name,
+                    &context.session,
+                    client_id,
+                    call.shared_work,
+                )),
                 Some(_) | None => None,
             },
             allows_pipelining: call.allows_pipelining,
@@ -193,14 +198,6 @@ impl Execution {
                 throttle_ms: 0,
             },
         }
-    }
-
-    /// Includes the work since this time of the stopwatch, which several requests have shared.
-    pub(super) fn backdated(mut self, began: Option<u64>) -> Self {
-        if let (Some(meter), Some(began)) = (&mut self.meter, began) {
-            meter.began = began;
-        }
-        self
     }
 
     /// Encodes the result of the handler, now or once it is ready.

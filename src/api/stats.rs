@@ -60,7 +60,9 @@ pub(super) struct RequestMeter {
     client: Option<Arc<ClientTraffic>>,
     api_name: &'static str,
     /// Times of the stopwatch.
-    pub(super) began: u64,
+    began: u64,
+    /// The end of the request unless it waits, if that is known already.
+    work_ended: Option<u64>,
     first_wait: Option<u64>,
     /// Most requests have no error, and need no map.
     errors: Option<Box<ErrorCounts>>,
@@ -80,6 +82,7 @@ impl RequestStats {
         api_name: &'static str,
         session: &Session,
         client_id: Option<&str>,
+        shared_work: Option<(u64, u64)>,
     ) -> RequestMeter {
         let (user, client_id) = (&session.principal, client_id.unwrap_or_default());
         let connect = || self.clients.connect(user.name(), client_id);
@@ -90,7 +93,8 @@ impl RequestStats {
                 ListenerKind::Controller => None,
             },
             api_name,
-            began: clock::stopwatch_nanos(),
+            began: shared_work.map_or_else(clock::stopwatch_nanos, |(began, _)| began),
+            work_ended: shared_work.map(|(_, ended)| ended),
             first_wait: None,
             errors: None,
         }
@@ -141,7 +145,8 @@ impl RequestMeter {
     }
 
     pub(super) fn end(&self, summary: &RequestSummary) {
-        let now = clock::stopwatch_nanos();
+        let known_end = self.work_ended.filter(|_| self.first_wait.is_none());
+        let now = known_end.unwrap_or_else(clock::stopwatch_nanos);
         let (bytes_in, bytes_out) = (summary.bytes_in as u64, summary.bytes_out as u64);
         let throttle_ms = u64::from(summary.throttle_ms);
         if let Some(client) = &self.client {

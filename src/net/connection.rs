@@ -113,6 +113,37 @@ pub(super) struct ListenerContext<S> {
     pub(super) stats: Arc<ListenerStats>,
 }
 
+impl<S: Service> ListenerContext<S> {
+    /// Executes the leading requests that need no waiting, and queues their replies. Returns their
+    /// number, or `None` if the first request needs a handler.
+    fn execute_immediately(
+        &self,
+        session: &Arc<Session>,
+        frames: &mut FrameBuffer,
+        (responses, unsent_bytes): (&mut VecDeque<EncodedReply>, &mut usize),
+    ) -> Result<Option<usize>, CloseConnection> {
+        let received = Received {
+            bytes: frames.received(),
+            count_max: self.queued_responses_max - responses.len(),
+            size_max: self.service.frame_limit(),
+        };
+        let mut executed = Ok(0);
+        let mut queue = |reply| match (reply, &mut executed) {
+            (Ok(reply), Ok(count)) => {
+                push_reply(responses, unsent_bytes, reply);
+                *count += 1;
+            }
+            (Err(close), _) => executed = Err(close),
+            (Ok(_), Err(_)) => {}
+        };
+        let Some(bytes) = self.service.call_immediately(session, received, &mut queue) else {
+            return Ok(None);
+        };
+        frames.discard(bytes);
+        executed.map(Some)
+    }
+}
+
 /// Serves a connection until it ends, and logs the reason.
 pub(super) async fn serve_connection<S: Service>(
     guard: ConnectionGuard,
@@ -334,7 +365,10 @@ impl<S: Service> Connection<S> {
         let mut refused = false;
         while !stopping && self.may_execute_next() {
             match self.next_frame()? {
-                NextFrame::Complete(size, taken) => self.execute(size, taken).await?,
+                NextFrame::Complete(size, taken) => {
+                    let requests = self.execute(size, taken).await?;
+                    self.count_for_turn(requests).await;
+                }
                 NextFrame::Interrupting(admission, frame) => {
                     Box::pin(self.interrupt(admission, frame)).await?;
                 }
@@ -393,34 +427,18 @@ impl<S: Service> Connection<S> {
     }
 
     /// Executes the next request as far as possible without waiting, and perhaps some after it.
-    async fn execute(&mut self, size: usize, taken: ReservedBytes) -> Result<(), CloseConnection> {
+    /// Returns the number of requests that no handler has counted for the turn of this task.
+    async fn execute(
+        &mut self,
+        size: usize,
+        taken: ReservedBytes,
+    ) -> Result<usize, CloseConnection> {
         let permit = self.context.budget.request_permit().await;
-        let immediate = Received {
-            bytes: self.frames.received(),
-            count_max: self.context.queued_responses_max - self.responses.len(),
-            size_max: self.context.service.frame_limit(),
-        };
-        let (mut count, mut closing) = (0_usize, None);
-        let mut queue = |reply| match reply {
-            Ok(reply) => {
-                push_reply(&mut self.responses, &mut self.unsent_bytes, reply);
-                count += 1;
-            }
-            Err(close) => closing = Some(close),
-        };
-        let service = &self.context.service;
-        if let Some(bytes) = service.call_immediately(&self.session, immediate, &mut queue) {
-            drop((permit, taken));
-            self.frames.discard(bytes);
-            closing.map_or(Ok(()), Err)?;
-            // Requests that never wait must keep neither the thread nor its read buffer.
-            for _ in 0..count {
-                if !coop::has_budget_remaining() {
-                    release_buffer(&mut self.frames);
-                }
-                coop::consume_budget().await;
-            }
-            return Ok(());
+        let queue = (&mut self.responses, &mut self.unsent_bytes);
+        if let Some(count) =
+            (self.context).execute_immediately(&self.session, &mut self.frames, queue)?
+        {
+            return Ok(count);
         }
         let frame = self.frames.remove_frame(size);
         let mut reply = self.context.service.call(&self.session, frame);
@@ -435,7 +453,17 @@ impl<S: Service> Connection<S> {
                 }))
             }
         }
-        Ok(())
+        Ok(0)
+    }
+
+    /// Requests that never wait must keep neither the thread nor its read buffer.
+    async fn count_for_turn(&mut self, requests: usize) {
+        for _ in 0..requests {
+            if !coop::has_budget_remaining() {
+                release_buffer(&mut self.frames);
+            }
+            coop::consume_budget().await;
+        }
     }
 
     /// Queues the reply of the last request. The response may still be pending.

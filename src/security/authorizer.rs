@@ -13,7 +13,7 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tracing::{debug, info};
+use tracing::{Level, debug, enabled, info};
 
 use super::acl::{self, AclIndex, Operation, Requester, Resource, java_address};
 use super::principal::Principal;
@@ -86,6 +86,11 @@ impl Authorizer {
     pub(crate) fn is_super_user(&self, principal: &Principal) -> bool {
         let mut users = self.super_users.iter();
         users.any(|user| user.name() == principal.name() && user.kind() == principal.kind())
+    }
+
+    /// Whether [`Self::log`] writes a line for an allowed action.
+    pub(crate) fn logs_allowed(&self) -> bool {
+        enabled!(Level::DEBUG)
     }
 
     /// Logs the decision about something that a request of `api` names, in the words of Kafka.

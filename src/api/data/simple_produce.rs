@@ -46,18 +46,27 @@ pub(in crate::api) fn produce_immediately<'a>(
         request.records
     });
     let appends = partition.append_immediately(batches, target.acks)?;
+    let shared_work = began.map(|began| (began, clock::stopwatch_nanos()));
+    let logs_access = ctx
+        .node
+        .authorizer
+        .as_ref()
+        .is_some_and(|it| it.logs_allowed());
     let mut executed = 0;
     for (request, result) in taken.iter().zip(appends.results) {
-        // This only logs the decision, which the metadata of `ctx` keeps from changing.
-        ctx.may(Operation::Write, Resource::Topic(&topic.name));
+        if logs_access {
+            // This only logs the decision, which the metadata of `ctx` keeps from changing.
+            ctx.may(Operation::Write, Resource::Topic(&topic.name));
+        }
         let facts = RequestFacts {
             api_key: PRODUCE_KEY,
             size: request.size,
             correlation_id: request.correlation_id,
             is_counted: true,
+            shared_work,
             allows_pipelining: true,
         };
-        let execution = Execution::begin(ctx, facts).backdated(began);
+        let execution = Execution::begin(ctx, facts);
         let outcome = result.map_err(Into::into).map(|appended| AppendedBatch {
             partition: partition.clone(),
             leader_epoch: appends.leader_epoch,
