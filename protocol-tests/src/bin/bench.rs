@@ -78,9 +78,19 @@ fn parse_options(options: &[&str]) -> io::Result<BenchmarkPlan> {
             "--barnabas" => plan.programs.barnabas = value.into(),
             "--release" => plan.programs.release = Some(value.into()),
             "--earlier" => plan.programs.earlier = Some(value.into()),
-            "--rounds" => plan.rounds = value.parse().map_err(io::Error::other)?,
-            "--cells" => plan.cells = parse_list(value, cells::cell_by_name)?,
-            "--contestants" => plan.contestants = parse_list(value, ContestantKind::by_name)?,
+            "--rounds" => {
+                let rounds = value.parse().ok().filter(|rounds| *rounds > 0);
+                plan.rounds =
+                    rounds.ok_or_else(|| io::Error::other("--rounds needs a number above 0"))?;
+            }
+            "--cells" => {
+                let names = ALL.iter().map(|cell| cell.name).collect();
+                plan.cells = parse_list(value, cells::cell_by_name, names)?;
+            }
+            "--contestants" => {
+                let names = ContestantKind::ALL.map(ContestantKind::name).to_vec();
+                plan.contestants = parse_list(value, ContestantKind::by_name, names)?;
+            }
             other => return Err(io::Error::other(format!("unknown option: {other}"))),
         }
     }
@@ -93,15 +103,32 @@ fn parse_options(options: &[&str]) -> io::Result<BenchmarkPlan> {
             plan.contestants.retain(|it| *it != optional);
         }
     }
+    if plan.contestants.is_empty() {
+        return Err(io::Error::other(
+            "these contestants need --release FILE or --earlier FILE",
+        ));
+    }
+    let mut builds = (plan.contestants.iter()).filter_map(|kind| plan.programs.build_of(*kind));
+    if let Some(missing) = builds.find(|path| !path.is_file()) {
+        return Err(io::Error::other(format!(
+            "{} is no file",
+            missing.display()
+        )));
+    }
     if plan.out.as_os_str().is_empty() {
         return Err(io::Error::other("--out DIR is required"));
     }
     Ok(plan)
 }
 
-fn parse_list<T>(list: &str, find: impl Fn(&str) -> Option<T>) -> io::Result<Vec<T>> {
+fn parse_list<T>(
+    list: &str,
+    find: impl Fn(&str) -> Option<T>,
+    names: Vec<&str>,
+) -> io::Result<Vec<T>> {
+    let unknown = |name| io::Error::other(format!("{name} is none of {}", names.join(", ")));
     list.split(',')
-        .map(|name| find(name).ok_or_else(|| io::Error::other(format!("unknown name: {name}"))))
+        .map(|name| find(name).ok_or_else(|| unknown(name)))
         .collect()
 }
 
@@ -143,8 +170,15 @@ fn version_of(program: &Path) -> String {
     printed.lines().next().unwrap_or_default().to_owned()
 }
 
+fn with_path(path: &Path) -> impl Fn(io::Error) -> io::Error {
+    move |error| io::Error::other(format!("{}: {error}", path.display()))
+}
+
 fn write_report(directory: &Path, page: Option<&Path>) -> io::Result<()> {
-    let samples = rounds::read_samples(directory)?;
+    let samples = rounds::read_samples(directory).map_err(with_path(directory))?;
+    if samples.is_empty() {
+        return Err(with_path(directory)(io::Error::other("no samples")));
+    }
     let reports = CellReport::for_all_cells(&samples);
     let description = fs::read_to_string(directory.join("machine.txt")).unwrap_or_default();
     let results = report::results(&reports, &description);
@@ -152,7 +186,8 @@ fn write_report(directory: &Path, page: Option<&Path>) -> io::Result<()> {
     fs::write(directory.join("README.md"), &results)?;
     fs::write(directory.join(report::CHART_FILE), &chart)?;
     if let Some(page) = page {
-        let text = report::replace_results(&fs::read_to_string(page)?, &results);
+        let text = fs::read_to_string(page).map_err(with_path(page))?;
+        let text = report::replace_results(&text, &results);
         let no_place = || io::Error::other(format!("{} has no markers", page.display()));
         fs::write(page, text.ok_or_else(no_place)?)?;
         fs::write(page.with_file_name(report::CHART_FILE), chart)?;
