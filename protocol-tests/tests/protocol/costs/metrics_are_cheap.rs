@@ -10,14 +10,15 @@ use protocol_tests::wait::pause;
 use protocol_tests::wire::{self, Connection, group_id, topic_name};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
+/// The limit is absolute, since pipelined requests share most of their other work.
 #[test]
-fn metrics_add_at_most_three_percent_to_a_produce() {
+fn metrics_add_few_instructions_to_a_produce() {
     skip_unless_barnabas!();
     let with = cost_of_produce(&mut MetricsEndpoint::start(&[]).0, "t");
     let without = cost_of_produce(&mut Broker::start(), "t");
-    let ratio = with.instructions / without.instructions;
-    println!("a Produce of 1 KiB: {with:?} with metrics, {without:?} without; ratio {ratio:.4}");
-    assert!((1.0..=1.03).contains(&ratio), "{with:?} and {without:?}");
+    let added = with.instructions - without.instructions;
+    println!("a Produce of 1 KiB: {with:?} with metrics, {without:?} without");
+    assert!((1.0..600.0).contains(&added), "{with:?} and {without:?}");
     assert!(with.allocations < without.allocations + 0.5);
 }
 
