@@ -23,13 +23,9 @@ thread_local! {
 /// the socket is full or the first chunk is not in the page cache.
 pub(super) fn try_send(stream: &TcpStream, chunks: &[Chunk]) -> io::Result<usize> {
     match chunks {
-        [first @ Chunk::File(slice), ..] if needs_sendfile(first) => try_send_file(stream, slice),
+        [Chunk::File(slice), ..] if slice.len > COPIED_SLICE_MAX => try_send_file(stream, slice),
         _ => COPY_BUFFER.with_borrow_mut(|copy| try_send_copied(stream, chunks, copy)),
     }
-}
-
-pub(super) fn needs_sendfile(chunk: &Chunk) -> bool {
-    matches!(chunk, Chunk::File(slice) if slice.len > COPIED_SLICE_MAX)
 }
 
 fn try_send_file(stream: &TcpStream, slice: &FileSlice) -> io::Result<usize> {

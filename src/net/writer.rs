@@ -31,9 +31,6 @@ pub(super) fn try_write(stream: &TcpStream, chunks: &mut Chunks) -> io::Result<b
     if chunks.len() > IMMEDIATE_CHUNKS_MAX || in_files.sum::<usize>() >= DISK_READ_BYTES_MAX {
         return Ok(false);
     }
-    // One packet less saves far more than these two system calls cost.
-    let has_trailer = chunks.iter().rev().skip(1).any(send::needs_sendfile);
-    let _corked = has_trailer.then(|| socket::Corked::new(stream));
     while !chunks.is_empty() {
         match send::try_send(stream, chunks) {
             // The file is shorter than its slice, which `write_all` reports as an error.

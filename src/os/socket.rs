@@ -87,32 +87,6 @@ pub(crate) fn try_send_file(
     })
 }
 
-/// While this value lives, a socket sends only full packets (TCP_CORK). sendfile(2) has no flag like
-/// MSG_MORE, so the few bytes after a file would otherwise get a packet of their own.
-pub(crate) struct Corked<'a>(&'a TcpStream);
-
-impl<'a> Corked<'a> {
-    pub(crate) fn new(stream: &'a TcpStream) -> Self {
-        set_cork(stream, true);
-        Self(stream)
-    }
-}
-
-impl Drop for Corked<'_> {
-    fn drop(&mut self) {
-        set_cork(self.0, false);
-    }
-}
-
-fn set_cork(stream: &TcpStream, is_corked: bool) {
-    match stream {
-        // Only a broken socket fails, which the next write reports.
-        TcpStream::Real(stream) => drop(SockRef::from(stream).set_tcp_cork(is_corked)),
-        #[cfg(test)]
-        TcpStream::Simulated(_) => {}
-    }
-}
-
 /// Reads the bytes that have arrived on a socket; fails with `WouldBlock` if there are none.
 ///
 /// A read that does not fill the buffer has emptied the socket. Tokio then treats the socket as not

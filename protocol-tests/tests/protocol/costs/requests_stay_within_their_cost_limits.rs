@@ -107,8 +107,7 @@ fn a_request_takes_few_system_calls() {
         consume::run(&drain)
     });
 
-    // Two calls around a sendfile of 64 KiB save a packet, which costs more than they do.
-    for (kib, most) in [(64, 6.2), (16, 3.2)] {
+    for (kib, most) in [(64, 4.2), (16, 3.2)] {
         let mut drain = drain.clone();
         drain.fetch_bytes = kib << 10;
         drain.bytes = fetches * (kib << 10) as u64;
@@ -131,7 +130,7 @@ fn a_fetch_of_old_batches_takes_few_system_calls() {
     long.requests = 17_000;
     produce::run(&long).unwrap();
     let mut drain = fetch_load(&long, FETCHES * (64 << 10));
-    for (kib, most) in [(64, 7.5), (16, 4.5)] {
+    for (kib, most) in [(64, 5.5), (16, 4.5)] {
         drain.fetch_bytes = kib << 10;
         drain.bytes = FETCHES * (kib << 10) as u64;
         // The first fetch opens the index file.
