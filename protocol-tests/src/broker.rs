@@ -455,14 +455,16 @@ impl Broker {
         self.process().wait_for_line(0, is_wanted, LIMIT)
     }
 
-    pub fn resident_bytes(&self) -> u64 {
-        measure::resident_bytes(self.process().pid()).expect("the broker runs")
+    /// The resident memory without the code, which the kernel maps in large pieces at any time.
+    pub fn anonymous_bytes(&self) -> u64 {
+        let path = format!("/proc/{}/smaps_rollup", self.process().pid());
+        measure::proc_number(&path, "Anonymous:").expect("the broker runs") << 10
     }
 
     /// Checks that resident memory has grown by less than 64 MiB since it was `before`.
     #[track_caller]
     pub fn check_memory_growth(&self, before: u64) {
-        let after = self.resident_bytes();
+        let after = self.anonymous_bytes();
         println!("{before} bytes resident before, {after} after");
         assert!(self.kind == BrokerKind::ApacheKafka || after < before + (64 << 20));
     }

@@ -244,7 +244,7 @@ fn hostile_and_mutated_pushes_leave_the_scrape_valid() {
     assert_eq!(Scrape::of(endpoint).value(UNKNOWN, &[]), Some(1.0));
 
     // Half a million empty messages are decoded on another thread, and take no memory.
-    let before = broker.resident_bytes();
+    let before = broker.anonymous_bytes();
     assert_eq!(
         push(&mut client, "empty", [1 << 3 | 2, 0].repeat(1 << 19)),
         0
@@ -365,7 +365,7 @@ fn nothing_is_remembered_of_10_000_clients() {
         wait_until("no instance is left", || {
             Scrape::of(endpoint).has_no_clients()
         });
-        broker.resident_bytes()
+        broker.anonymous_bytes()
     };
     let (before, after) = (come_and_go(500), come_and_go(10_000));
     println!("{before} bytes resident before, {after} after");

@@ -13,9 +13,9 @@ fn a_thousand_idle_connections_cost_less_than_two_and_a_half_kib_each() {
     let broker = Broker::start();
     // The first connections load code and allocate pools that all connections share.
     let warm: Vec<Connection> = (0..32).map(|_| idle_connection(&broker)).collect();
-    let before = broker.resident_bytes();
+    let before = broker.anonymous_bytes();
     let idle: Vec<Connection> = (0..CONNECTIONS).map(|_| idle_connection(&broker)).collect();
-    let after = broker.resident_bytes();
+    let after = broker.anonymous_bytes();
     let each = after.saturating_sub(before) / CONNECTIONS;
     println!("{before} bytes before, {after} after: {each} for each of {CONNECTIONS} connections");
     if broker.kind() == BrokerKind::Barnabas {

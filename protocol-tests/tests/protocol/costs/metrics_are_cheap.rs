@@ -155,11 +155,11 @@ fn series_and_memory_return_after_topics_groups_and_clients_have_gone() {
     };
     come_and_go(&broker, endpoint, 0..ROUND);
     come_and_go(&broker, endpoint, ROUND..2 * ROUND);
-    let (series_before, before) = (series(), broker.resident_bytes());
+    let (series_before, before) = (series(), broker.anonymous_bytes());
     let mut sizes = Vec::new();
     for first in (2 * ROUND..2 * ROUND + total).step_by(ROUND) {
         come_and_go(&broker, endpoint, first..first + ROUND);
-        sizes.push(broker.resident_bytes());
+        sizes.push(broker.anonymous_bytes());
     }
     assert_eq!(series(), series_before);
     // The files of the last round may still wait for their deletion.

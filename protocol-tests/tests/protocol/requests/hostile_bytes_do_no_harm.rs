@@ -106,7 +106,7 @@ fn small_requests_with_huge_array_lengths_allocate_little_memory() {
     let broker = Broker::start();
     Connection::open(&broker).create_topic("there", 1);
     check_normal_client_is_served(&broker);
-    let before = broker.resident_bytes();
+    let before = broker.anonymous_bytes();
 
     let huge_compact = [0xff, 0xff, 0xff, 0xff, 0x0f];
     let huge = [0x7f, 0xff, 0xff, 0xff];
@@ -145,7 +145,7 @@ fn small_requests_with_huge_array_lengths_allocate_little_memory() {
 fn every_truncated_request_is_rejected() {
     let broker = Broker::start();
     Connection::open(&broker).create_topic("there", 1);
-    let before = broker.resident_bytes();
+    let before = broker.anonymous_bytes();
 
     let values: [&[u8]; 2] = [b"one", b"two"];
     send_truncated_requests(&broker, 9, &produce("there", -1, &values));

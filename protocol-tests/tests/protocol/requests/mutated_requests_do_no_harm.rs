@@ -74,12 +74,12 @@ fn mutated_requests_get_a_response_or_close_the_connection() {
     for key in served.keys() {
         send_mutated_requests(&broker, *key, &seeds, 20, &mut random);
     }
-    let before = broker.resident_bytes();
+    let before = broker.anonymous_bytes();
     let mut counts = [0; 3];
     for key in served.keys() {
-        let start = broker.resident_bytes();
+        let start = broker.anonymous_bytes();
         let of_this = send_mutated_requests(&broker, *key, &seeds, each, &mut random);
-        let grown = broker.resident_bytes().saturating_sub(start) >> 10;
+        let grown = broker.anonymous_bytes().saturating_sub(start) >> 10;
         println!("api {key}: {of_this:?}, resident memory grew by {grown} KiB");
         for (sum, count) in counts.iter_mut().zip(of_this) {
             *sum += count;

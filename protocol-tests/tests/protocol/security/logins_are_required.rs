@@ -198,7 +198,7 @@ fn a_thousand_strangers_take_little_memory_and_delay_nobody() {
     broker.restart();
     let mut user = log_in(&broker);
     user.create_topic_with_leaders("orders", 1);
-    let before = broker.resident_bytes();
+    let before = broker.anonymous_bytes();
     let strangers: Vec<Connection> = (0..1000)
         .map(|number| {
             let mut stranger = handshake(&broker, 1, "PLAIN");
@@ -210,7 +210,7 @@ fn a_thousand_strangers_take_little_memory_and_delay_nobody() {
         .collect();
     user.produce("orders", -1, &[b"one"]);
     log_in(&broker).produce("orders", -1, &[b"two"]);
-    let growth = broker.resident_bytes().saturating_sub(before);
+    let growth = broker.anonymous_bytes().saturating_sub(before);
     println!("each stranger takes {} bytes", growth / 1000);
     assert!(growth < 20 << 20, "{growth}");
 

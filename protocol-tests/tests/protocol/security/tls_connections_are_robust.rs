@@ -165,7 +165,7 @@ fn a_thousand_incomplete_handshakes_delay_no_client() {
     let broker = start_with_tls("none");
     // The first request loads code and allocates buffers.
     kcat(&broker, &["-L"]);
-    let before = broker.resident_bytes();
+    let before = broker.anonymous_bytes();
     let half_open: Vec<TcpStream> = (0..1000)
         .map(|number| {
             let mut stream = TcpStream::connect(broker.bootstrap()).unwrap();
