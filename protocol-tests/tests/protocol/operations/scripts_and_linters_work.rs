@@ -94,7 +94,7 @@ fn scripts_accept_their_documented_options() {
         (
             "bench daily --rounds 1 --cells calls,fetch-1m --contestants nobody",
             1,
-            "unknown name: nobody",
+            "nobody is none of barnabas",
         ),
         ("cluster-seeds --help", 0, "scripts/cluster-seeds 500 20000"),
         ("cluster-seeds 500 20000", 0, "BARNABAS_CLUSTER_FIRST=20000"),
