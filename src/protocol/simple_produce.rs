@@ -9,8 +9,7 @@ use std::ops::RangeInclusive;
 use super::frame::SIZE_LEN;
 use super::header::RequestPrefix;
 use super::produce::{FLEXIBLE_SINCE, TOPIC_IDS_SINCE};
-use super::text::STRING_BYTES_MAX;
-use crate::base::varint;
+use super::simple_fields::{Fields, RequestedTopic, first_request};
 
 /// The versions whose fields this file knows.
 const VERSIONS: RangeInclusive<i16> = 3..=13;
@@ -40,16 +39,10 @@ pub(crate) struct ProduceTarget<'a> {
     encoded: &'a [u8],
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RequestedTopic<'a> {
-    Name(&'a str),
-    Id(uuid::Uuid),
-}
-
 impl<'a> ProduceTarget<'a> {
     /// Reads the target of the first frame in `received`, if that frame is complete.
     pub(crate) fn of_first_frame(received: &'a [u8]) -> Option<Self> {
-        let (prefix, start) = first_request(received)?;
+        let (prefix, start) = first_request(received, PRODUCE_KEY, VERSIONS)?;
         let version = prefix.api_version;
         let mut fields = Fields::new(start, false);
         let client_id = fields.string()?;
@@ -59,10 +52,7 @@ impl<'a> ProduceTarget<'a> {
         let acks = i16::from_be_bytes(fields.array()?);
         let timeout_ms = i32::from_be_bytes(fields.array()?);
         fields.one_element()?;
-        let topic = match version {
-            TOPIC_IDS_SINCE.. => RequestedTopic::Id(uuid::Uuid::from_bytes(fields.array()?)),
-            _ => RequestedTopic::Name(fields.string()??),
-        };
+        let topic = fields.topic(version >= TOPIC_IDS_SINCE)?;
         fields.one_element()?;
         Some(Self {
             version,
@@ -88,7 +78,7 @@ impl<'a> ProduceTarget<'a> {
     }
 
     fn first_request(&self, received: &'a [u8]) -> Option<SimpleProduce<'a>> {
-        let (prefix, start) = first_request(received)?;
+        let (prefix, start) = first_request(received, PRODUCE_KEY, VERSIONS)?;
         let rest = start.strip_prefix(self.encoded);
         let rest = rest.filter(|_| prefix.api_version == self.version)?;
         let mut fields = Fields::new(rest, self.version >= FLEXIBLE_SINCE);
@@ -101,70 +91,6 @@ impl<'a> ProduceTarget<'a> {
             size: RequestPrefix::LEN + start.len(),
             records,
         })
-    }
-}
-
-/// The prefix of a complete Produce request, and the rest of its frame.
-fn first_request(received: &[u8]) -> Option<(RequestPrefix, &[u8])> {
-    let mut fields = Fields::new(received, false);
-    let size = fields.length()?;
-    let frame = fields.bytes(size)?;
-    let prefix = RequestPrefix::parse(frame)?;
-    let is_known = prefix.api_key == PRODUCE_KEY && VERSIONS.contains(&prefix.api_version);
-    is_known.then(|| (prefix, &frame[RequestPrefix::LEN..]))
-}
-
-/// Each method returns `None` if the field does not have the simple form.
-struct Fields<'a> {
-    rest: &'a [u8],
-    is_flexible: bool,
-}
-
-impl<'a> Fields<'a> {
-    fn new(rest: &'a [u8], is_flexible: bool) -> Self {
-        Self { rest, is_flexible }
-    }
-
-    fn bytes(&mut self, len: usize) -> Option<&'a [u8]> {
-        self.rest.split_off(..len)
-    }
-
-    fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
-        self.bytes(N)?.try_into().ok()
-    }
-
-    fn compact_length(&mut self) -> Option<i64> {
-        Some(i64::from(varint::take_unsigned(&mut self.rest)?) - 1)
-    }
-
-    /// The length of an array or of bytes that are not null.
-    fn length(&mut self) -> Option<usize> {
-        let length = match self.is_flexible {
-            true => self.compact_length()?,
-            false => i32::from_be_bytes(self.array()?).into(),
-        };
-        length.try_into().ok()
-    }
-
-    fn one_element(&mut self) -> Option<()> {
-        (self.length()? == 1).then_some(())
-    }
-
-    fn string(&mut self) -> Option<Option<&'a str>> {
-        let length = match self.is_flexible {
-            true => self.compact_length()?,
-            false => i16::from_be_bytes(self.array()?).into(),
-        };
-        if length == -1 {
-            return Some(None);
-        }
-        let len = usize::try_from(length).ok();
-        let bytes = self.bytes(len.filter(|len| *len <= STRING_BYTES_MAX)?)?;
-        str::from_utf8(bytes).ok().map(Some)
-    }
-
-    fn no_tags(&mut self) -> Option<()> {
-        (!self.is_flexible || self.array()? == [0]).then_some(())
     }
 }
 

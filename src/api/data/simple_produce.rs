@@ -21,7 +21,8 @@ use crate::net::Replies;
 use crate::os::clock;
 use crate::protocol::frame::SIZE_LEN;
 use crate::protocol::produce::ProduceResponseFrame;
-use crate::protocol::simple_produce::{PRODUCE_KEY, ProduceTarget, RequestedTopic, SimpleProduce};
+use crate::protocol::simple_fields::RequestedTopic;
+use crate::protocol::simple_produce::{PRODUCE_KEY, ProduceTarget, SimpleProduce};
 use crate::replica::partition::Partition;
 use crate::security::acl::{Operation, Resource};
 

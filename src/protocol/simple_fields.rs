@@ -1,0 +1,89 @@
+//! Reads the fields of a request in place, as long as they have their simplest form.
+
+use std::ops::RangeInclusive;
+
+use super::header::RequestPrefix;
+use super::text::STRING_BYTES_MAX;
+use crate::base::varint;
+
+/// How a request names a topic, which depends on its version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RequestedTopic<'a> {
+    Name(&'a str),
+    Id(uuid::Uuid),
+}
+
+/// The prefix of the first request and the rest of its frame, if it is complete and of this API.
+pub(super) fn first_request(
+    received: &[u8],
+    api_key: i16,
+    versions: RangeInclusive<i16>,
+) -> Option<(RequestPrefix, &[u8])> {
+    let mut fields = Fields::new(received, false);
+    let size = fields.length()?;
+    let frame = fields.bytes(size)?;
+    let prefix = RequestPrefix::parse(frame)?;
+    let is_known = prefix.api_key == api_key && versions.contains(&prefix.api_version);
+    is_known.then(|| (prefix, &frame[RequestPrefix::LEN..]))
+}
+
+/// Each method returns `None` if the field does not have the simple form.
+pub(super) struct Fields<'a> {
+    pub(super) rest: &'a [u8],
+    pub(super) is_flexible: bool,
+}
+
+impl<'a> Fields<'a> {
+    pub(super) fn new(rest: &'a [u8], is_flexible: bool) -> Self {
+        Self { rest, is_flexible }
+    }
+
+    pub(super) fn bytes(&mut self, len: usize) -> Option<&'a [u8]> {
+        self.rest.split_off(..len)
+    }
+
+    pub(super) fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
+        self.bytes(N)?.try_into().ok()
+    }
+
+    fn compact_length(&mut self) -> Option<i64> {
+        Some(i64::from(varint::take_unsigned(&mut self.rest)?) - 1)
+    }
+
+    /// The length of an array or of bytes that are not null.
+    pub(super) fn length(&mut self) -> Option<usize> {
+        let length = match self.is_flexible {
+            true => self.compact_length()?,
+            false => i32::from_be_bytes(self.array()?).into(),
+        };
+        length.try_into().ok()
+    }
+
+    pub(super) fn one_element(&mut self) -> Option<()> {
+        (self.length()? == 1).then_some(())
+    }
+
+    pub(super) fn string(&mut self) -> Option<Option<&'a str>> {
+        let length = match self.is_flexible {
+            true => self.compact_length()?,
+            false => i16::from_be_bytes(self.array()?).into(),
+        };
+        if length == -1 {
+            return Some(None);
+        }
+        let len = usize::try_from(length).ok();
+        let bytes = self.bytes(len.filter(|len| *len <= STRING_BYTES_MAX)?)?;
+        str::from_utf8(bytes).ok().map(Some)
+    }
+
+    pub(super) fn topic(&mut self, has_id: bool) -> Option<RequestedTopic<'a>> {
+        Some(match has_id {
+            true => RequestedTopic::Id(uuid::Uuid::from_bytes(self.array()?)),
+            false => RequestedTopic::Name(self.string()??),
+        })
+    }
+
+    pub(super) fn no_tags(&mut self) -> Option<()> {
+        (!self.is_flexible || self.array()? == [0]).then_some(())
+    }
+}
