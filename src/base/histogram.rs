@@ -8,6 +8,23 @@ const BOUNDS_MICROS: [u64; 18] = [
     1_000_000, 2_500_000, 5_000_000, 10_000_000, 30_000_000,
 ];
 
+/// For each power of two of nanoseconds, its bucket and the bound of that bucket. Each bound is at
+/// least twice the previous one, so the durations up to the next power are there or in the next bucket.
+static LOWEST_BUCKETS: [(usize, u64); 64] = {
+    let mut table = [(BOUNDS_MICROS.len(), u64::MAX); 64];
+    let (mut power, mut bucket) = (0, 0);
+    while bucket < BOUNDS_MICROS.len() {
+        let bound = BOUNDS_MICROS[bucket] * 1000;
+        if 1 << power <= bound {
+            table[power] = (bucket, bound);
+            power += 1;
+        } else {
+            bucket += 1;
+        }
+    }
+    table
+};
+
 /// The number of durations in each bucket, and their sum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Histogram {
@@ -17,12 +34,8 @@ pub(crate) struct Histogram {
 
 impl Histogram {
     pub(crate) fn record(&mut self, nanos: u64) {
-        // Most durations are short, so a search from the start is the quickest.
-        let (micros, mut bucket) = (nanos.div_ceil(1000), 0);
-        while bucket < BOUNDS_MICROS.len() && micros > BOUNDS_MICROS[bucket] {
-            bucket += 1;
-        }
-        self.counts[bucket] += 1;
+        let (bucket, bound) = LOWEST_BUCKETS[(nanos | 1).ilog2() as usize];
+        self.counts[bucket + usize::from(nanos > bound)] += 1;
         self.sum_nanos += u128::from(nanos);
     }
 
@@ -60,6 +73,18 @@ impl Histogram {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_duration_is_in_the_first_bucket_whose_bound_it_does_not_exceed() {
+        let bounds = BOUNDS_MICROS.map(|micros| micros * 1000);
+        let edges = bounds.into_iter().chain((0..64).map(|power| 1 << power));
+        for nanos in edges.flat_map(|edge| [edge - 1, edge, edge + 1]) {
+            let mut histogram = Histogram::default();
+            histogram.record(nanos);
+            let bucket = bounds.partition_point(|bound| *bound < nanos);
+            assert_eq!(histogram.counts[bucket], 1, "{nanos}");
+        }
+    }
 
     #[test]
     fn a_duration_counts_for_every_bound_that_it_does_not_exceed() {
