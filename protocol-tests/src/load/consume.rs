@@ -16,6 +16,7 @@ use super::frames::{
 use super::produce::correlation_id;
 use super::stream::LoadStream;
 use super::{LoadTotals, invalid};
+use crate::wait::pause;
 
 /// The bytes read from the start of a response. The length field may be four bytes longer than in
 /// the shortest response.
@@ -49,7 +50,7 @@ pub fn run(load: &FetchLoad) -> io::Result<LoadTotals> {
         let running: Vec<_> = load
             .targets
             .iter()
-            .map(|target| scope.spawn(|| consume(load, *target, &never)))
+            .map(|target| scope.spawn(|| consume(load, *target, &never, None)))
             .collect();
         running.into_iter().try_for_each(|consumer| {
             let done = consumer
@@ -65,15 +66,21 @@ pub fn run(load: &FetchLoad) -> io::Result<LoadTotals> {
 }
 
 /// Runs one consumer, of the first partition, until it has fetched its bytes or `stop` is set.
-pub fn run_until(load: &FetchLoad, stop: &AtomicBool) -> io::Result<LoadTotals> {
-    consume(load, load.targets[0], stop)
+pub fn run_until(
+    load: &FetchLoad,
+    stop: &AtomicBool,
+    bytes_per_second: Option<f64>,
+) -> io::Result<LoadTotals> {
+    consume(load, load.targets[0], stop, bytes_per_second)
 }
 
 fn consume(
     load: &FetchLoad,
     target: TopicIdPartition,
     stop: &AtomicBool,
+    bytes_per_second: Option<f64>,
 ) -> io::Result<LoadTotals> {
+    let began = Instant::now();
     let stream = LoadStream::open(load.port, load.tls.as_ref())?;
     let mut consumer = Consumer::new(stream, target, POLL, load.fetch_bytes);
     let mut done = LoadTotals::default();
@@ -83,6 +90,10 @@ fn consume(
         consumer.discard_records()?;
         done.requests += 1;
         done.bytes += fetched.records as u64;
+        if let Some(rate) = bytes_per_second {
+            let due = Duration::from_secs_f64(done.bytes as f64 / rate);
+            pause(due.saturating_sub(began.elapsed()));
+        }
         let batches = fetched.records / load.batch.bytes.len();
         offset += i64::try_from(batches).map_err(invalid)? * i64::from(load.batch.records);
         if batches == 0 || offset >= fetched.high_watermark {

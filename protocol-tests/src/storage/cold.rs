@@ -184,7 +184,7 @@ impl ColdReadTest {
                 let (over, bytes) = (&over, &bytes);
                 scope.spawn(move || {
                     while !over.load(Ordering::Relaxed) {
-                        match consume::run_until(&fetches, over) {
+                        match consume::run_until(&fetches, over, None) {
                             Ok(drained) => bytes.fetch_add(drained.bytes, Ordering::Relaxed),
                             Err(error) => return eprintln!("the cold reader ended: {error}"),
                         };

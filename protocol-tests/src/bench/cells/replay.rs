@@ -1,7 +1,7 @@
 //! Measures how much a consumer that reads old records from the disk delays live traffic.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, BufReader};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -24,6 +24,13 @@ pub(super) const REPLAY: Cell = Cell {
         Figure::new("p99", "p99", "µs"),
         Figure::new("p99_ratio", "the same", "× that without it").goal(Goal::AtMost(2.0)),
         Figure::new("mb_per_s", "read from the disk", "MB/s"),
+        Figure::new("p99_ratio_limited", "p99 at 125 MB/s", "× that without it")
+            .goal(Goal::AtMost(2.0)),
+        Figure::new(
+            "p99_ratio_bare",
+            "p99 beside a plain reader of the files",
+            "× that without it",
+        ),
     ],
     real_time: true,
     // The kernel threads of the disk are part of the load.
@@ -35,6 +42,8 @@ pub(super) const REPLAY: Cell = Cell {
 };
 
 const BATCHES: u64 = 4096;
+/// The bytes per second of a consumer behind a link of 1 Gbit/s.
+const LIMITED_RATE: f64 = 125e6;
 
 fn measure_replay(contestant: &mut Contestant) -> io::Result<Measurement> {
     let batch = Batch::new(64 << 10, 64);
@@ -53,52 +62,73 @@ fn measure_replay(contestant: &mut Contestant) -> io::Result<Measurement> {
         bytes: BATCHES * batch.bytes.len() as u64,
         batch,
     };
-    let alone = latency::measure_tail_latency(contestant)?;
+    let alone = latency::measure_tail_latency(contestant)?.figure("p99");
+    let broker = contestant.pid().to_string();
+    let mut beside = |pid: &str, pass: &Pass<'_>| measure_beside(contestant, &files, pid, pass);
+    let consumer = |rate, stop: &_| Ok(consume::run_until(&load, stop, rate)?.bytes);
+    let (limited, _) = beside(&broker, &|stop| consumer(Some(LIMITED_RATE), stop))?;
+    let (bare, _) = beside("self", &|_| read_files(&files))?;
+    let (mut fastest, rate) = beside(&broker, &|stop| consumer(None, stop))?;
+    fastest.figures.extend([
+        ("p99_alone", alone),
+        ("p99_ratio", fastest.figure("p99") / alone),
+        ("mb_per_s", rate / 1e6),
+        ("p99_ratio_limited", limited.figure("p99") / alone),
+        ("p99_ratio_bare", bare.figure("p99") / alone),
+    ]);
+    Ok(fastest)
+}
 
-    let statistics = format!("/proc/{}/io", contestant.pid());
-    let disk_bytes = || proc_number(&statistics, "read_bytes:");
+/// Reads the log once, or until the flag is set. Returns the number of bytes.
+type Pass<'a> = dyn Fn(&AtomicBool) -> io::Result<u64> + Sync + 'a;
+
+/// Measures live traffic while `pass` is repeated, which makes the process `pid` read from the disk.
+/// Also returns the bytes that it has read in a second.
+fn measure_beside(
+    contestant: &mut Contestant,
+    files: &[PathBuf],
+    pid: &str,
+    pass: &Pass<'_>,
+) -> io::Result<(Measurement, f64)> {
+    let disk_bytes = || proc_number(&format!("/proc/{pid}/io"), "read_bytes:");
     let (before, began, is_over) = (disk_bytes()?, Instant::now(), AtomicBool::new(false));
     let (beside, replayed) = thread::scope(|scope| {
-        let consumer = scope.spawn(|| replay_until(&load, &files, &is_over));
+        let reader = scope.spawn(|| repeat_until(pass, files, &is_over));
         let beside = {
             let _end = SetOnDrop(&is_over);
             latency::measure_tail_latency(contestant)
         };
-        (beside, consumer.join().expect("the load does not panic"))
+        (beside, reader.join().expect("the load does not panic"))
     });
-    let (mut beside, replayed, from_disk) = (beside?, replayed?, disk_bytes()? - before);
+    let (beside, replayed, from_disk) = (beside?, replayed?, disk_bytes()? - before);
     if from_disk <= replayed / 2 {
         return Err(invalid("the replay was served from the page cache"));
     }
-    let p99 = |sample: &Measurement| sample.figure("p99");
-    let ratio = p99(&beside) / p99(&alone);
-    let rate = from_disk as f64 / 1e6 / began.elapsed().as_secs_f64();
-    let more = [
-        ("p99_alone", p99(&alone)),
-        ("p99_ratio", ratio),
-        ("mb_per_s", rate),
-    ];
-    beside.figures.extend(more);
-    Ok(beside)
+    Ok((beside, from_disk as f64 / began.elapsed().as_secs_f64()))
 }
 
-/// Reads the log as fast as possible, and evicts it before each pass. Returns the number of bytes.
-fn replay_until(load: &FetchLoad, files: &[PathBuf], is_over: &AtomicBool) -> io::Result<u64> {
+/// Evicts the log before each pass. Returns the number of bytes read.
+fn repeat_until(pass: &Pass<'_>, files: &[PathBuf], is_over: &AtomicBool) -> io::Result<u64> {
     // A real consumer is on another machine, and takes no core from the live traffic.
     use_normal_priority();
     let mut bytes = 0;
     while !is_over.load(Ordering::Relaxed) {
         for path in files {
-            posix_fadvise(
-                File::open(path)?,
-                0,
-                0,
-                PosixFadviseAdvice::POSIX_FADV_DONTNEED,
-            )?;
+            let advice = PosixFadviseAdvice::POSIX_FADV_DONTNEED;
+            posix_fadvise(File::open(path)?, 0, 0, advice)?;
         }
-        bytes += consume::run_until(load, is_over)?.bytes;
+        bytes += pass(is_over)?;
     }
     Ok(bytes)
+}
+
+/// Reads without the broker, which shows what the machine does to live traffic while its disk is busy.
+fn read_files(files: &[PathBuf]) -> io::Result<u64> {
+    let read = |path| {
+        let mut file = BufReader::with_capacity(1 << 20, File::open(path)?);
+        io::copy(&mut file, &mut io::sink())
+    };
+    files.iter().map(read).sum()
 }
 
 /// Ends the replay even after a panic, since a scope waits for its threads.
