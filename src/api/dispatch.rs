@@ -9,6 +9,7 @@ use tracing::{Level, debug, enabled};
 use super::admin::loggers::REQUEST_LOG_TARGET;
 use super::context::{NodeContext, NodeServices, RequestContext};
 use super::controller::{ControllerContext, ControllerServices, RequestOrigin};
+use super::data::simple_fetch::fetch_immediately;
 use super::data::simple_produce::produce_immediately;
 use super::definition::{API_VERSIONS_KEY, Api, METADATA_KEY, find_api};
 use super::serve::{EncodeResponse, ReceivedRequest, ReplyFuture, RequestFacts};
@@ -20,6 +21,7 @@ use crate::config::SecurityProtocol;
 use crate::net::{CloseConnection, EncodedReply, Received, Replies};
 use crate::os::per_worker::WorkerRef;
 use crate::protocol::header::{self, RequestPrefix};
+use crate::protocol::simple_fetch::{FETCH_KEY, SimpleFetch};
 use crate::protocol::simple_produce::{PRODUCE_KEY, ProduceTarget};
 use crate::quorum::PublishedImage;
 use crate::security::acl::{Operation, Resource};
@@ -52,7 +54,8 @@ pub(super) fn call_broker(
     handler(RequestContext { broker, common }, call)
 }
 
-/// Executes leading Produce requests of the usual kind, and returns the bytes of their frames.
+/// Executes leading Produce or Fetch requests of the simple form, and returns the bytes of their
+/// frames.
 pub(super) fn call_broker_immediately(
     apis: &[Api],
     handles: &BrokerHandles,
@@ -60,8 +63,28 @@ pub(super) fn call_broker_immediately(
     received: Received<'_>,
     replies: Replies<'_>,
 ) -> Option<usize> {
-    let target = ProduceTarget::of_first_frame(received.bytes)?;
-    let api = find_api(apis, PRODUCE_KEY)?;
+    let context = |key, version, client_id| {
+        immediate_context(find_api(apis, key)?, handles, session, version, client_id)
+    };
+    if let Some(target) = ProduceTarget::of_first_frame(received.bytes) {
+        let ctx = context(PRODUCE_KEY, target.version, target.client_id)?;
+        let requests = target.requests(received.bytes).take(received.count_max);
+        let requests = requests.take_while(|request| request.size <= received.size_max);
+        return produce_immediately(&ctx, &target, requests, replies);
+    }
+    let request = SimpleFetch::of_first_frame(received.bytes)?;
+    let ctx = context(FETCH_KEY, request.version, request.client_id)?;
+    fetch_immediately(&ctx, &request, replies)
+}
+
+/// Returns `None` if every request of the client has to pass [`call_broker`].
+fn immediate_context(
+    api: &Api,
+    handles: &BrokerHandles,
+    session: &Arc<Session>,
+    version: i16,
+    client_id: Option<&str>,
+) -> Option<RequestContext> {
     if enabled!(target: REQUEST_LOG_TARGET, Level::DEBUG) {
         return None;
     }
@@ -70,8 +93,8 @@ pub(super) fn call_broker_immediately(
         node: node.clone(),
         session: session.clone(),
         api_name: api.name(),
-        version: target.version,
-        client_id: target.client_id.map(to_str_bytes),
+        version,
+        client_id: client_id.map(to_str_bytes),
         metadata: handles.metadata(),
         throttle: None,
     };
@@ -81,14 +104,7 @@ pub(super) fn call_broker_immediately(
     }
     broker.reachability.request_received(session);
     let broker = broker.clone();
-    let requests = target.requests(received.bytes).take(received.count_max);
-    let requests = requests.take_while(|request| request.size <= received.size_max);
-    produce_immediately(
-        &RequestContext { broker, common },
-        &target,
-        requests,
-        replies,
-    )
+    Some(RequestContext { broker, common })
 }
 
 pub(super) fn call_controller(

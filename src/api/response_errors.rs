@@ -4,6 +4,7 @@ use kafka_protocol::messages;
 
 use crate::protocol::fetch::FetchResponseFrame;
 use crate::protocol::produce::ProduceResponseFrame;
+use crate::protocol::simple_fetch::SimpleFetchResponse;
 use crate::protocol::voter::VoterMessageResponse;
 
 /// A response with error codes.
@@ -125,6 +126,10 @@ impl ResponseErrors for FetchResponseFrame {
     fn visit_errors(&self, visit: &mut dyn FnMut(i16)) {
         self.response.visit_errors(visit);
     }
+}
+
+impl ResponseErrors for SimpleFetchResponse {
+    fn visit_errors(&self, _: &mut dyn FnMut(i16)) {}
 }
 
 impl ResponseErrors for VoterMessageResponse {

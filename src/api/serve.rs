@@ -26,6 +26,7 @@ use crate::protocol::frame::SIZE_LEN;
 use crate::protocol::header;
 use crate::protocol::produce::ProduceResponseFrame;
 use crate::protocol::request;
+use crate::protocol::simple_fetch::SimpleFetchResponse;
 
 /// The execution of a request.
 pub(super) type ReplyFuture = BoxFuture<'static, Result<EncodedReply, CloseConnection>>;
@@ -85,6 +86,12 @@ impl<T: Encodable + HeaderVersion + Send + 'static> EncodeResponse for T {
 }
 
 impl EncodeResponse for FetchResponseFrame {
+    fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
+        self.encode(correlation_id, version)
+    }
+}
+
+impl EncodeResponse for SimpleFetchResponse {
     fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
         self.encode(correlation_id, version)
     }

@@ -36,6 +36,7 @@ use super::summary::RequestSummary;
 use crate::os::clock;
 use crate::protocol::fetch::FetchResponseFrame;
 use crate::protocol::produce::ProduceResponseFrame;
+use crate::protocol::simple_fetch::SimpleFetchResponse;
 use crate::protocol::voter::VoterMessageResponse;
 use crate::security::quota::clients::{ClientQuotas, THROTTLING_MAX};
 use crate::security::quota::mutations::MutationQuota;
@@ -105,6 +106,13 @@ impl ThrottledResponse for ProduceResponseFrame {
 impl ThrottledResponse for FetchResponseFrame {
     fn throttle_time_ms(&mut self) -> Option<&mut i32> {
         Some(&mut self.response.throttle_time_ms)
+    }
+}
+
+/// Clients with a quota never get this response.
+impl ThrottledResponse for SimpleFetchResponse {
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        None
     }
 }
 

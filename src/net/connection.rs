@@ -506,6 +506,7 @@ impl<S: Service> Connection<S> {
                 [Chunk::Bytes(bytes)] if bytes.len() <= SMALL_RESPONSE_BYTES => {
                     joined.extend_from_slice(bytes)
                 }
+                _ if chunks.is_empty() && joined.is_empty() => chunks = ready,
                 _ => {
                     push_small_responses(&mut chunks, &mut joined);
                     chunks.extend(ready);

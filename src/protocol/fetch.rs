@@ -15,9 +15,9 @@ use super::header;
 use crate::base::varint;
 
 /// First version with flexible encoding (KIP-482).
-const FLEXIBLE_SINCE: i16 = 12;
+pub(super) const FLEXIBLE_SINCE: i16 = 12;
 /// First version that names topics by id (KIP-516).
-const TOPIC_IDS_SINCE: i16 = 13;
+pub(super) const TOPIC_IDS_SINCE: i16 = 13;
 /// First version with sessions and a top-level error (KIP-227).
 const SESSIONS_SINCE: i16 = 7;
 

@@ -1,6 +1,6 @@
 //! Request headers (versions 1 and 2) and response headers (versions 0 and 1).
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes};
 use kafka_protocol::protocol::StrBytes;
 
 use super::codec::{Malformed, Reader};
@@ -56,7 +56,7 @@ pub(crate) fn strip_request_header(
 }
 
 /// Appends a response header. `flexible` selects header version 1, which has a tagged section.
-pub(crate) fn put_response_header(out: &mut BytesMut, correlation_id: i32, flexible: bool) {
+pub(crate) fn put_response_header(out: &mut impl BufMut, correlation_id: i32, flexible: bool) {
     out.put_i32(correlation_id);
     if flexible {
         out.put_u8(0);

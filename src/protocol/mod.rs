@@ -8,6 +8,7 @@
 //! - `fetch`: Fetch responses that send records directly from log files.
 //! - `produce`: Produce responses.
 //! - `simple_produce`: Produce requests with one batch, read in place.
+//! - `simple_fetch`: Fetch requests for one partition, read in place, and their responses.
 //! - `simple_fields`: the reader of such requests.
 //! - `follower_fetch`: the Fetch requests that followers send.
 //! - `alter_partition`: the AlterPartition requests that leaders send.
@@ -35,6 +36,7 @@ pub(crate) mod process_check;
 pub(crate) mod produce;
 pub(crate) mod records;
 pub(crate) mod request;
+pub(crate) mod simple_fetch;
 pub(crate) mod simple_fields;
 pub(crate) mod simple_produce;
 pub(crate) mod subscription;

@@ -87,3 +87,34 @@ impl<'a> Fields<'a> {
         (!self.is_flexible || self.array()? == [0]).then_some(())
     }
 }
+
+#[cfg(test)]
+pub(super) mod tests {
+    use kafka_protocol::messages::RequestHeader;
+    use kafka_protocol::protocol::{Encodable, Request};
+
+    use crate::os::random::TestRng;
+
+    pub(crate) fn frame<R: Request>(version: i16, correlation_id: i32, request: &R) -> Vec<u8> {
+        let header = RequestHeader::default()
+            .with_request_api_key(R::KEY)
+            .with_request_api_version(version)
+            .with_correlation_id(correlation_id)
+            .with_client_id(Some("client".into()));
+        let mut bytes = Vec::new();
+        header
+            .encode(&mut bytes, R::header_version(version))
+            .unwrap();
+        request.encode(&mut bytes, version).unwrap();
+        let size = u32::try_from(bytes.len()).unwrap();
+        [&size.to_be_bytes(), &bytes[..]].concat()
+    }
+
+    /// Changes up to two bytes.
+    pub(crate) fn damage(bytes: &mut [u8], rng: &mut TestRng) {
+        for _ in 0..rng.next_below(3) {
+            let at = rng.next_below(bytes.len());
+            bytes[at] = [0, 1, 2, 0x80, 0xff, bytes[at].wrapping_add(1)][rng.next_below(6)];
+        }
+    }
+}

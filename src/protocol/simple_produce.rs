@@ -96,13 +96,14 @@ impl<'a> ProduceTarget<'a> {
 
 #[cfg(test)]
 mod tests {
-    use bytes::{BufMut, Bytes, BytesMut};
+    use bytes::Bytes;
     use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-    use kafka_protocol::messages::{ProduceRequest, RequestHeader, TopicName};
-    use kafka_protocol::protocol::{Encodable, HeaderVersion};
+    use kafka_protocol::messages::{ProduceRequest, TopicName};
+    use kafka_protocol::protocol::HeaderVersion;
 
     use super::*;
     use crate::os::random::TestRng;
+    use crate::protocol::simple_fields::tests::{damage, frame};
     use crate::protocol::{header, request};
 
     fn request_for(version: i16, partition: i32, records: &'static [u8]) -> ProduceRequest {
@@ -115,21 +116,6 @@ mod tests {
         };
         let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(30);
         request.with_topic_data(vec![topic])
-    }
-
-    fn frame(version: i16, correlation_id: i32, request: &ProduceRequest) -> Vec<u8> {
-        let header = RequestHeader::default()
-            .with_request_api_version(version)
-            .with_correlation_id(correlation_id)
-            .with_client_id(Some("client".into()));
-        let mut bytes = BytesMut::new();
-        let header_version = ProduceRequest::header_version(version);
-        header.encode(&mut bytes, header_version).unwrap();
-        request.encode(&mut bytes, version).unwrap();
-        let mut frame = Vec::new();
-        frame.put_u32(bytes.len().try_into().unwrap());
-        frame.put_slice(&bytes);
-        frame
     }
 
     fn records_in(received: &[u8]) -> Vec<(i32, &[u8])> {
@@ -169,10 +155,7 @@ mod tests {
         let (mut rng, mut accepted) = (TestRng(1), 0);
         for version in VERSIONS.cycle().take(20_000) {
             let mut bytes = frame(version, 1, &request_for(version, 2, b"records"));
-            for _ in 0..rng.next_below(3) {
-                let at = rng.next_below(bytes.len());
-                bytes[at] = [0, 1, 2, 0x80, 0xff, bytes[at].wrapping_add(1)][rng.next_below(6)];
-            }
+            damage(&mut bytes, &mut rng);
             let target = ProduceTarget::of_first_frame(&bytes);
             let Some((target, found)) = target.and_then(|it| Some((it, it.first_request(&bytes)?)))
             else {

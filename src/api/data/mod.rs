@@ -4,6 +4,8 @@
 //! - `simple_produce`: its usual case, for several requests at once.
 //! - `produce_outcomes`: the response to both.
 //! - `fetch`: Fetch, for consumers and followers.
+//! - `simple_fetch`: its case of one partition that has records.
+//! - `simple_requests`: finds the partition for both simple cases.
 //! - `list_offsets`: ListOffsets and OffsetForLeaderEpoch.
 //! - `traffic`: counts writes and reads for metrics.
 
@@ -11,5 +13,7 @@ pub(super) mod fetch;
 pub(super) mod list_offsets;
 pub(super) mod produce;
 mod produce_outcomes;
+pub(super) mod simple_fetch;
 pub(super) mod simple_produce;
+mod simple_requests;
 mod traffic;

@@ -4,26 +4,22 @@
 //! for one partition share the checks and one write. A request that needs anything else, such as a
 //! quota, another thread or an explanation of an invalid batch, is left to `produce`.
 
-use std::sync::Arc;
-
 use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::messages::produce_response::TopicProduceResponse;
 
 use super::produce;
 use super::produce_outcomes::{AppendedBatch, Outcomes};
+use super::simple_requests::find_permitted_partition;
 use crate::api::context::RequestContext;
 use crate::api::serve::{Execution, RequestFacts};
 use crate::api::text::topic_name;
-use crate::base::TopicId;
 use crate::log::validator;
-use crate::metadata::image::topics::Topic;
 use crate::net::Replies;
 use crate::os::clock;
 use crate::protocol::frame::SIZE_LEN;
 use crate::protocol::produce::ProduceResponseFrame;
 use crate::protocol::simple_fields::RequestedTopic;
 use crate::protocol::simple_produce::{PRODUCE_KEY, ProduceTarget, SimpleProduce};
-use crate::replica::partition::Partition;
 use crate::security::acl::{Operation, Resource};
 
 /// Executes some of the leading `requests`, and returns the bytes of their frames.
@@ -33,7 +29,8 @@ pub(in crate::api) fn produce_immediately<'a>(
     requests: impl Iterator<Item = SimpleProduce<'a>>,
     replies: Replies<'_>,
 ) -> Option<usize> {
-    let (topic, partition) = find_writable_partition(ctx, target)?;
+    let (topic, partition) =
+        find_permitted_partition(ctx, Operation::Write, target.topic, target.partition)?;
     let is_usual = |request: &SimpleProduce<'_>| {
         validator::check_single_batch(request.records).is_ok_and(|header| {
             !header.is_transactional()
@@ -86,21 +83,6 @@ pub(in crate::api) fn produce_immediately<'a>(
         }
     }
     Some(executed)
-}
-
-fn find_writable_partition<'a>(
-    ctx: &'a RequestContext,
-    target: &ProduceTarget<'_>,
-) -> Option<(&'a Topic, Arc<Partition>)> {
-    let topics = &ctx.image().topics;
-    let topic = match target.topic {
-        RequestedTopic::Name(name) => topics.topic_by_name(name)?,
-        RequestedTopic::Id(id) => topics.topic_by_id(TopicId(id.into()))?,
-    };
-    let is_writable = topic.partitions.contains_key(&target.partition)
-        && ctx.may_quietly(Operation::Write, Resource::Topic(&topic.name));
-    let partition = is_writable.then(|| ctx.broker.replicas.partition(topic.id, target.partition));
-    Some((topic, partition??))
 }
 
 fn topic_response(topic: RequestedTopic<'_>) -> TopicProduceResponse {

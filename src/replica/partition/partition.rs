@@ -746,16 +746,19 @@ impl Partition {
         &self,
         range: ReadRange,
     ) -> Result<LookupResult, PartitionFault> {
-        if let Some(located) = self.reader.locate_in_memory(&range) {
-            return Ok(located);
-        }
-        // Indexes and headers are mostly in the page cache: a lookup is cheaper than another
-        // thread.
-        if let Ok(located) = disk::with_nonblocking_reads(|| self.reader.locate(&range)) {
+        if let Some(located) = self.locate_immediately(&range) {
             return Ok(located);
         }
         let reader = self.reader.clone();
         self.run_blocking_read(move || reader.locate(&range)).await
+    }
+
+    /// [`Self::locate_records`], if that needs no read from the disk.
+    pub(crate) fn locate_immediately(&self, range: &ReadRange) -> Option<LookupResult> {
+        // Indexes and headers are mostly in the page cache: a lookup is cheaper than another
+        // thread.
+        let in_page_cache = || disk::with_nonblocking_reads(|| self.reader.locate(range)).ok();
+        self.reader.locate_in_memory(range).or_else(in_page_cache)
     }
 
     /// The aborted transactions that a `read_committed` consumer of `slice` must filter out.

@@ -9,7 +9,7 @@ use protocol_tests::load::commits::CommittingGroups;
 use protocol_tests::load::consume::{self, FetchLoad};
 use protocol_tests::load::frames::TopicIdPartition;
 use protocol_tests::load::produce::{self, ProduceLoad};
-use protocol_tests::wire::Connection;
+use protocol_tests::wire::{self, Connection};
 use protocol_tests::{Broker, callgrind, skip_unless_barnabas};
 
 const BATCH: usize = 16 << 10;
@@ -19,9 +19,11 @@ const FETCH: i32 = 1 << 20;
 /// The allocations of a request when the limit was set, plus a tenth.
 const PRODUCE_ALLOCATIONS: f64 = 7.0;
 const FETCH_ALLOCATIONS: f64 = 21.0;
+const SESSION_FETCH_ALLOCATIONS: f64 = 21.0;
 /// The instructions with the profile `dev`, plus a third: libraries choose code by processor.
 const PRODUCE_INSTRUCTIONS: f64 = 16_000.0;
 const FETCH_INSTRUCTIONS: f64 = 38_000.0;
+const SESSION_FETCH_INSTRUCTIONS: f64 = 38_000.0;
 
 fn produce_load(broker: &Broker, batch: Batch, depth: usize) -> ProduceLoad {
     let topic = Connection::open(broker).create_topic(&format!("depth-{depth}"), 1);
@@ -242,6 +244,31 @@ fn a_request_takes_few_instructions_and_allocations() {
     println!("{each:?} for a Fetch of 64 KiB");
     assert!((1.0..FETCH_ALLOCATIONS).contains(&each.allocations));
     assert!((1.0..FETCH_INSTRUCTIONS).contains(&each.instructions));
+}
+
+#[test]
+fn a_fetch_in_a_session_takes_few_instructions_and_allocations() {
+    skip_unless_barnabas!();
+    let fetched = |requests: i32| {
+        callgrind::count_executed(|broker| {
+            let mut client = Connection::open(broker);
+            client.create_topic_with_leaders("t", 1);
+            client.produce("t", 1, &[&[0; 64 << 10]]);
+            let mut request = wire::fetch("t", 0);
+            for epoch in 0..requests {
+                request.session_epoch = epoch;
+                let response = client.call(12, &request);
+                assert_eq!((response.error_code, response.responses.len()), (0, 1));
+                request.session_id = response.session_id;
+            }
+            Ok(())
+        })
+        .unwrap()
+    };
+    let each = fetched(1500).cost_beyond(fetched(500), 1000);
+    println!("{each:?} for a Fetch of 64 KiB in a session");
+    assert!((1.0..SESSION_FETCH_ALLOCATIONS).contains(&each.allocations));
+    assert!((1.0..SESSION_FETCH_INSTRUCTIONS).contains(&each.instructions));
 }
 
 #[test]

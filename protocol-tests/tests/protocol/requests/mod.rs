@@ -3,6 +3,7 @@
 mod every_api_version_is_supported;
 mod fetch_sessions_return_only_changes;
 mod fetch_waits_as_in_kafka;
+mod fetches_of_one_partition_are_like_others;
 mod hostile_bytes_do_no_harm;
 mod listeners_enforce_connection_limits;
 mod mutated_requests_do_no_harm;

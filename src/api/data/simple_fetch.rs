@@ -1,0 +1,92 @@
+//! A consumer without a session reads records of one partition that this node leads.
+//!
+//! Such a request is executed where it lies in the read buffer. A request that needs anything else,
+//! such as a wait, the disk, aborted transactions or an error, is left to `fetch`. Until that is
+//! decided, nothing is changed, counted or logged.
+
+use kafka_protocol::messages::FetchRequest;
+
+use super::simple_requests::find_permitted_partition;
+use super::traffic;
+use crate::api::context::RequestContext;
+use crate::api::serve::{Execution, RequestFacts};
+use crate::log::read::{LogSlice, LookupResult, ReadRange};
+use crate::net::Replies;
+use crate::os::clock;
+use crate::protocol::chunk::FileSlice;
+use crate::protocol::frame::SIZE_LEN;
+use crate::protocol::simple_fetch::{FETCH_KEY, SimpleFetch, SimpleFetchResponse};
+use crate::replica::partition::{FetchIsolation, LogOffsetSnapshot, Partition};
+use crate::security::acl::{Operation, Resource};
+
+/// Executes the request if it can be answered at once, and returns the bytes of its frame.
+pub(in crate::api) fn fetch_immediately(
+    ctx: &RequestContext,
+    request: &SimpleFetch<'_>,
+    replies: Replies<'_>,
+) -> Option<usize> {
+    let began = ctx.node.serves_metrics().then(clock::stopwatch_nanos);
+    let (topic, partition) =
+        find_permitted_partition(ctx, Operation::Read, request.topic, request.partition)?;
+    let (offsets, slice) = find_records(ctx, request, &partition)?;
+    // This only logs the decision, which the metadata of `ctx` keeps from changing.
+    ctx.may(Operation::Read, Resource::Topic(&topic.name));
+    if began.is_some() {
+        traffic::count_read(&partition, slice.len, 0, false);
+    }
+    let facts = RequestFacts {
+        api_key: FETCH_KEY,
+        size: request.size,
+        correlation_id: request.correlation_id,
+        is_counted: true,
+        shared_work: began.map(|began| (began, clock::stopwatch_nanos())),
+        allows_pipelining: true,
+    };
+    let response = SimpleFetchResponse {
+        topic_name: topic.name.clone(),
+        topic_id: topic.id,
+        partition: request.partition,
+        high_watermark: offsets.high_watermark,
+        last_stable_offset: offsets.last_stable_offset,
+        log_start_offset: offsets.log_start_offset,
+        reads_committed: request.reads_committed,
+        records: FileSlice {
+            file: slice.file,
+            position: slice.position,
+            len: slice.len,
+        },
+    };
+    replies(Execution::begin(ctx, facts).finish::<FetchRequest, _>(response.into()));
+    Some(SIZE_LEN + request.size)
+}
+
+fn find_records(
+    ctx: &RequestContext,
+    request: &SimpleFetch<'_>,
+    partition: &Partition,
+) -> Option<(LogOffsetSnapshot, LogSlice)> {
+    let options = ctx.node.options.startup_config();
+    if options.selects_replicas_by_rack() && !request.rack.is_empty() {
+        return None;
+    }
+    partition.check_leader(request.current_leader_epoch).ok()?;
+    let offsets = partition.offsets();
+    let max_bytes = request.max_bytes.min(options.fetch_max_bytes);
+    let range = ReadRange {
+        offset: request.fetch_offset,
+        end_offset: offsets.end_offset(match request.reads_committed {
+            true => FetchIsolation::TxnCommitted,
+            false => FetchIsolation::HighWatermark,
+        }),
+        max_bytes: max_bytes.try_into().ok()?,
+        min_one_batch: true,
+    };
+    let LookupResult::Slice(slice) = partition.locate_immediately(&range)? else {
+        return None;
+    };
+    if request.reads_committed {
+        let aborted = partition.reader().aborted_transactions_in_memory(&slice)?;
+        aborted.is_empty().then_some(())?;
+    }
+    (slice.len >= request.min_bytes.try_into().unwrap_or(0)).then_some((offsets, slice))
+}
