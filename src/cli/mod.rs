@@ -244,10 +244,10 @@ async fn run_node(config: BrokerConfig) -> ExitCode {
         },
         () = signals.received() => return ExitCode::SUCCESS,
     };
-    code_pages::release();
     let code = tokio::select! {
         () = signals.received() => ExitCode::SUCCESS,
         () = node.wait_for_failure() => ExitCode::FAILURE,
+        never = code_pages::release_after_start() => match never {},
     };
     node.stop().await;
     code

@@ -6,11 +6,26 @@
 //! cache, which the kernel may reuse first, and requests map the code that they need again.
 #![expect(unsafe_code, reason = "no crate has a safe madvise(2)")]
 
+use std::convert::Infallible;
 use std::fs;
 use std::ops::Range;
+use std::time::Duration;
+
+use super::clock;
+
+/// The tasks of a start go on for a moment after it, and would map their code again. The first
+/// requests would also be delayed by some milliseconds.
+const DELAY: Duration = Duration::from_millis(50);
+
+/// Unmaps the code once, shortly after a start. The future never completes.
+pub(crate) async fn release_after_start() -> Infallible {
+    clock::sleep(DELAY).await;
+    release();
+    std::future::pending().await
+}
 
 /// Unmaps the code and the constants of the binary and its libraries.
-pub(crate) fn release() {
+fn release() {
     let mappings = fs::read_to_string("/proc/self/smaps").unwrap_or_default();
     for range in unchanged_code(&mappings) {
         let start = std::ptr::without_provenance_mut(range.start);
