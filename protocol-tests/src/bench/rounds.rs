@@ -141,9 +141,10 @@ struct RoundRunner<'a> {
 impl RoundRunner<'_> {
     fn run_cell(&mut self, cell: &'static Cell) -> io::Result<()> {
         let mut order = self.plan.contestants.clone();
-        for round in 1..=self.plan.rounds {
+        for round in 1..=cell.rounds(self.plan.rounds) {
             for kind in order.clone() {
-                if !cell.includes(kind, round) {
+                // The further rounds are for goals, and no goal is relative to Kafka.
+                if !cell.includes(kind, round) || (kind.is_java() && round > self.plan.rounds) {
                     continue;
                 }
                 let mut sample = StoredSample {

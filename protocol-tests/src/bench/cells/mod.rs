@@ -79,6 +79,14 @@ impl Cell {
         run: |_| unreachable!("each cell has a function"),
     };
 
+    /// The cells with goals of 10 or 15 % get more rounds, since two rounds can differ by more.
+    pub fn rounds(&self, planned: u64) -> u64 {
+        match self.compares_release && planned > 1 {
+            true => planned * 3,
+            false => planned,
+        }
+    }
+
     /// Returns whether a contestant takes a sample in a round. Rounds count from 1.
     pub fn includes(&self, kind: ContestantKind, round: u64) -> bool {
         !self.excluded.contains(&kind)
