@@ -10,8 +10,8 @@ use crate::protocol::records::batch::BatchHeader;
 type BorrowedBatch<'a> = ValidatedBatch<&'a [u8]>;
 
 impl Log {
-    /// Appends batches in their order. With `stops_at_error`, the results end with the first error,
-    /// and the batches after it are not appended.
+    /// Appends batches in their order. The results end with a fault that takes the log offline, or
+    /// with the first error if `stops_at_error`. The batches after it are not appended.
     pub(crate) fn append_all(
         &mut self,
         batches: &[BorrowedBatch<'_>],
@@ -19,18 +19,19 @@ impl Log {
         stops_at_error: bool,
     ) -> Vec<Result<LogAppendInfo, AppendError>> {
         let (mut results, mut may_share) = (Vec::with_capacity(batches.len()), true);
+        let is_final = |result: &Result<_, AppendError>| match result {
+            Err(AppendError::Fault(fault)) if !fault.is_transient() => true,
+            other => stops_at_error && other.is_err(),
+        };
         while let rest @ [first, ..] = &batches[results.len()..]
-            && !(stops_at_error && matches!(results.last(), Some(Err(_))))
+            && !results.last().is_some_and(is_final)
         {
             match may_share.then(|| self.write_together(rest, context, &mut results)) {
                 Some(Ok(true)) => {}
                 Some(Ok(false)) | None => results.push(self.append_validated(*first, context)),
                 // On a nearly full disk, a later batch must not get the space that an earlier one fits.
                 Some(Err(fault)) if fault.is_transient() => may_share = false,
-                Some(Err(fault)) => {
-                    results.push(Err(fault.into()));
-                    may_share = false;
-                }
+                Some(Err(fault)) => results.push(Err(fault.into())),
             }
         }
         results

@@ -113,7 +113,7 @@ fn the_batches_of_a_producer_take_one_write() {
 fn batches_that_do_not_fit_the_disk_together_are_tried_in_their_order() {
     let offsets = |failure| offsets_of(&[1, 2, 3], Some(failure), false).0;
     assert_eq!(offsets(Failure::Full), [1, 2, 3]);
-    assert_eq!(offsets(Failure::Broken), [-1, -1, -1]);
+    assert_eq!(offsets(Failure::Broken), [-1]);
 }
 
 #[test]
