@@ -252,6 +252,26 @@ fn a_retry_is_answered_with_its_first_offset() {
 }
 
 #[test]
+fn a_deleted_segment_is_not_taken_for_one_without_aborted_transactions() {
+    let dir = TempDir::new();
+    let config = LogConfig {
+        segment_bytes: 200,
+        ..LogConfig::default()
+    };
+    let mut log = open_crashed(dir.path(), config);
+    append(&mut log, &producer_batch(7, 0, 1, true));
+    append_marker(&mut log, 7, false);
+    for _ in 0..4 {
+        append(&mut log, &batch(1, 1));
+    }
+    let reader = log.reader();
+    assert!(!reader.has_deleted_segment_of(0));
+    drop(log.delete_segments_below(5).unwrap());
+    assert!(reader.has_deleted_segment_of(0) && !reader.has_no_aborted_transactions_from(0));
+    assert!(reader.has_no_aborted_transactions_from(5));
+}
+
+#[test]
 fn the_last_stable_offset_waits_until_the_marker_is_replicated() {
     let dir = TempDir::new();
     let mut log = open_crashed(dir.path(), LogConfig::default());
@@ -266,7 +286,7 @@ fn the_last_stable_offset_waits_until_the_marker_is_replicated() {
     assert_eq!(reader.last_stable_offset(5), 2);
     assert_eq!(reader.last_stable_offset(6), 6);
     let whole = found_slice(reader.locate_in_memory(&range(0, 6)).unwrap());
-    assert!(reader.aborted_transactions_in_memory(&whole).is_none());
+    assert!(!reader.has_no_aborted_transactions_from(0));
     let aborted = reader.aborted_transactions(0, &whole).unwrap();
     assert_eq!((aborted[0].first_offset, aborted[0].last_offset), (2, 5));
     let before = found_slice(reader.locate_in_memory(&range(0, 2)).unwrap());

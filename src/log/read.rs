@@ -496,18 +496,17 @@ impl LogReader {
         Ok(self.shared.segments())
     }
 
-    /// The aborted transactions for a reader of `slice`, without blocking on the disk. Returns
-    /// `None` when a transaction index must be read.
-    pub(crate) fn aborted_transactions_in_memory(
-        &self,
-        slice: &LogSlice,
-    ) -> Option<Vec<AbortedTxn>> {
+    /// Whether no transaction index has to be read for the records from `offset` on. The answer
+    /// holds for all records below a last stable offset that was read before this call.
+    pub(crate) fn has_no_aborted_transactions_from(&self, offset: i64) -> bool {
         let segments = self.shared.segments();
-        let from = floor_segment(&segments, slice.segment_base_offset).unwrap_or(0);
-        let none = segments[from..]
-            .iter()
-            .all(|segment| segment.txn_index.is_empty());
-        none.then(Vec::new)
+        floor_segment(&segments, offset)
+            .is_some_and(|from| segments[from..].iter().all(|it| it.txn_index.is_empty()))
+    }
+
+    /// Whether the segment with `offset` was deleted, and with it the list of its aborted transactions.
+    pub(crate) fn has_deleted_segment_of(&self, offset: i64) -> bool {
+        floor_segment(&self.shared.segments(), offset).is_none()
     }
 
     /// The aborted transactions that overlap with the records of `slice` from `offset` on, ordered

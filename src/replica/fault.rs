@@ -29,7 +29,7 @@ pub(crate) enum PartitionFault {
     NotEnoughReplicasAfterAppend,
     #[error("the records were not committed in time")]
     CommitTimedOut,
-    #[error("the offset is not between 0 and the high watermark")]
+    #[error("the offset is outside of the log, or above the high watermark")]
     OffsetOutOfRange,
     #[error("the log cannot be read")]
     Read(#[source] Arc<Fault>),

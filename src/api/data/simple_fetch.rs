@@ -71,6 +71,10 @@ fn find_records(
     }
     partition.check_leader(request.current_leader_epoch).ok()?;
     let offsets = partition.offsets();
+    let log = partition.reader();
+    if request.reads_committed && !log.has_no_aborted_transactions_from(request.fetch_offset) {
+        return None;
+    }
     let max_bytes = request.max_bytes.min(options.fetch_max_bytes);
     let range = ReadRange {
         offset: request.fetch_offset,
@@ -84,9 +88,5 @@ fn find_records(
     let LookupResult::Slice(slice) = partition.locate_immediately(&range)? else {
         return None;
     };
-    if request.reads_committed {
-        let aborted = partition.reader().aborted_transactions_in_memory(&slice)?;
-        aborted.is_empty().then_some(())?;
-    }
     (slice.len >= request.min_bytes.try_into().unwrap_or(0)).then_some((offsets, slice))
 }

@@ -767,17 +767,24 @@ impl Partition {
         offset: i64,
         slice: &LogSlice,
     ) -> Result<Vec<AbortedTxn>, PartitionFault> {
-        if let Some(none) = self.reader.aborted_transactions_in_memory(slice) {
-            return Ok(none);
+        if self.reader.has_no_aborted_transactions_from(offset) {
+            return Ok(Vec::new());
         }
-        if let Ok(found) =
-            disk::with_nonblocking_reads(|| self.reader.aborted_transactions(offset, slice))
-        {
-            return Ok(found);
+        let found = match disk::with_nonblocking_reads(|| {
+            self.reader.aborted_transactions(offset, slice)
+        }) {
+            Ok(found) => found,
+            Err(_) => {
+                let (reader, slice) = (self.reader.clone(), slice.clone());
+                self.run_blocking_read(move || reader.aborted_transactions(offset, &slice))
+                    .await?
+            }
+        };
+        // The slice keeps its file open, so its aborted records would pass for committed ones.
+        match self.reader.has_deleted_segment_of(slice.segment_base_offset) {
+            true => Err(PartitionFault::OffsetOutOfRange),
+            false => Ok(found),
         }
-        let (reader, slice) = (self.reader.clone(), slice.clone());
-        self.run_blocking_read(move || reader.aborted_transactions(offset, &slice))
-            .await
     }
 
     /// The timestamp of the first committed record from each offset on, or `None` if there is none.
