@@ -139,7 +139,8 @@ impl TlsConnection {
             let flushed = self.try_flush(stream);
             match received? {
                 0 => return Ok(0),
-                bytes => bytes_without_data += bytes,
+                // An incomplete record counts once, when it is complete.
+                bytes => bytes_without_data += bytes - self.received.len(),
             }
             flushed?;
         }

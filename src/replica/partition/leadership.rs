@@ -385,7 +385,7 @@ impl Leadership {
         }
     }
 
-    /// Lets the responses of a fetcher count as contact with the leader in `epoch`; `None` ends that.
+    /// Lets the responses of a fetcher count as contact with the leader in `epoch`.
     pub(in crate::replica) fn share_responses(
         &mut self,
         epoch: LeaderEpoch,

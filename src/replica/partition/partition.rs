@@ -781,7 +781,10 @@ impl Partition {
             }
         };
         // The slice keeps its file open, so its aborted records would pass for committed ones.
-        match self.reader.has_deleted_segment_of(slice.segment_base_offset) {
+        match self
+            .reader
+            .has_deleted_segment_of(slice.segment_base_offset)
+        {
             true => Err(PartitionFault::OffsetOutOfRange),
             false => Ok(found),
         }
