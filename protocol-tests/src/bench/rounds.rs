@@ -143,8 +143,7 @@ impl RoundRunner<'_> {
         let mut order = self.plan.contestants.clone();
         for round in 1..=cell.rounds(self.plan.rounds) {
             for kind in order.clone() {
-                // The further rounds are for goals, and no goal is relative to Kafka.
-                if !cell.includes(kind, round) || (kind.is_java() && round > self.plan.rounds) {
+                if !cell.includes(kind, round) {
                     continue;
                 }
                 let mut sample = StoredSample {

@@ -147,7 +147,11 @@ fn describe_run(plan: &BenchmarkPlan) -> String {
         value.map_or_else(String::new, |(_, value)| value.trim().to_owned())
     };
     let cores = std::thread::available_parallelism().map_or(0, std::num::NonZero::get);
-    let mut text = format!("- Rounds: {}\n", plan.rounds);
+    let mut text = format!(
+        "- Rounds: {}, and {} in cells with a figure for `--release`\n",
+        plan.rounds,
+        ALL[0].rounds(plan.rounds)
+    );
     for kind in [ContestantKind::Barnabas, ContestantKind::Earlier] {
         if let Some(binary) = plan.programs.build_of(kind) {
             text += &format!("- {}: `{}`\n", kind.title(), version_of(binary));

@@ -79,7 +79,7 @@ impl Cell {
         run: |_| unreachable!("each cell has a function"),
     };
 
-    /// The cells with goals of 10 or 15 % get more rounds, since two rounds can differ by more.
+    /// The cells that compare builds get more rounds, since two rounds can differ by more than the goal.
     pub fn rounds(&self, planned: u64) -> u64 {
         match self.compares_release && planned > 1 {
             true => planned * 3,

@@ -26,6 +26,7 @@ pub(super) const REPLAY: Cell = Cell {
         Figure::new("mb_per_s", "read from the disk", "MB/s"),
         Figure::new("p99_ratio_limited", "p99 at 125 MB/s", "× that without it")
             .goal(Goal::AtMost(2.0)),
+        Figure::new("mb_per_s_limited", "read from the disk", "MB/s"),
         Figure::new(
             "p99_ratio_bare",
             "p99 beside a plain reader of the files",
@@ -66,7 +67,7 @@ fn measure_replay(contestant: &mut Contestant) -> io::Result<Measurement> {
     let broker = contestant.pid().to_string();
     let mut beside = |pid: &str, pass: &Pass<'_>| measure_beside(contestant, &files, pid, pass);
     let consumer = |rate, stop: &_| Ok(consume::run_until(&load, stop, rate)?.bytes);
-    let (limited, _) = beside(&broker, &|stop| consumer(Some(LIMITED_RATE), stop))?;
+    let (limited, limited_rate) = beside(&broker, &|stop| consumer(Some(LIMITED_RATE), stop))?;
     let (bare, _) = beside("self", &|_| read_files(&files))?;
     let (mut fastest, rate) = beside(&broker, &|stop| consumer(None, stop))?;
     fastest.figures.extend([
@@ -74,12 +75,13 @@ fn measure_replay(contestant: &mut Contestant) -> io::Result<Measurement> {
         ("p99_ratio", fastest.figure("p99") / alone),
         ("mb_per_s", rate / 1e6),
         ("p99_ratio_limited", limited.figure("p99") / alone),
+        ("mb_per_s_limited", limited_rate / 1e6),
         ("p99_ratio_bare", bare.figure("p99") / alone),
     ]);
     Ok(fastest)
 }
 
-/// Reads the log once, or until the flag is set. Returns the number of bytes.
+/// Reads the log once, and may end early when the flag is set. Returns the number of bytes.
 type Pass<'a> = dyn Fn(&AtomicBool) -> io::Result<u64> + Sync + 'a;
 
 /// Measures live traffic while `pass` is repeated, which makes the process `pid` read from the disk.
