@@ -18,7 +18,7 @@ fn metrics_add_few_instructions_to_a_produce() {
     let without = cost_of_produce(&mut Broker::start(), "t");
     let added = with.instructions - without.instructions;
     println!("a Produce of 1 KiB: {with:?} with metrics, {without:?} without");
-    assert!((1.0..600.0).contains(&added), "{with:?} and {without:?}");
+    assert!((1.0..500.0).contains(&added), "{with:?} and {without:?}");
     assert!(with.allocations < without.allocations + 0.5);
 }
 

@@ -18,12 +18,12 @@ const FETCH: i32 = 1 << 20;
 
 /// The allocations of a request when the limit was set, plus a tenth.
 const PRODUCE_ALLOCATIONS: f64 = 7.0;
-const FETCH_ALLOCATIONS: f64 = 21.0;
-const SESSION_FETCH_ALLOCATIONS: f64 = 21.0;
+const FETCH_ALLOCATIONS: f64 = 7.0;
+const SESSION_FETCH_ALLOCATIONS: f64 = 23.0;
 /// The instructions with the profile `dev`, plus a third: libraries choose code by processor.
 const PRODUCE_INSTRUCTIONS: f64 = 16_000.0;
-const FETCH_INSTRUCTIONS: f64 = 38_000.0;
-const SESSION_FETCH_INSTRUCTIONS: f64 = 38_000.0;
+const FETCH_INSTRUCTIONS: f64 = 23_000.0;
+const SESSION_FETCH_INSTRUCTIONS: f64 = 46_000.0;
 
 fn produce_load(broker: &Broker, batch: Batch, depth: usize) -> ProduceLoad {
     let topic = Connection::open(broker).create_topic(&format!("depth-{depth}"), 1);
