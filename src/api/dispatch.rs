@@ -67,6 +67,9 @@ pub(super) fn call_broker_immediately(
         immediate_context(find_api(apis, key)?, handles, session, version, client_id)
     };
     if let Some(target) = ProduceTarget::of_first_frame(received.bytes) {
+        if enabled!(target: REQUEST_LOG_TARGET, Level::DEBUG) {
+            return None;
+        }
         let ctx = context(PRODUCE_KEY, target.version, target.client_id)?;
         let requests = target.requests(received.bytes).take(received.count_max);
         let requests = requests.take_while(|request| request.size <= received.size_max);
@@ -74,7 +77,23 @@ pub(super) fn call_broker_immediately(
     }
     let request = SimpleFetch::of_first_frame(received.bytes)?;
     let ctx = context(FETCH_KEY, request.version, request.client_id)?;
-    fetch_immediately(&ctx, &request, replies)
+    let executed = fetch_immediately(&ctx, &request, replies)?;
+    log_request(&ctx, request.correlation_id);
+    Some(executed)
+}
+
+fn log_request(ctx: &NodeContext, correlation_id: i32) {
+    debug!(
+        target: REQUEST_LOG_TARGET,
+        api = ctx.api_name,
+        version = ctx.version,
+        correlation_id,
+        client = ctx.client_id.as_ref().map(|id| id.as_str()),
+        listener = %ctx.session.listener,
+        peer = %ctx.session.peer,
+        principal = ctx.session.principal.to_string(),
+        "request"
+    );
 }
 
 /// Returns `None` if every request of the client has to pass [`call_broker`].
@@ -85,9 +104,6 @@ fn immediate_context(
     version: i16,
     client_id: Option<&str>,
 ) -> Option<RequestContext> {
-    if enabled!(target: REQUEST_LOG_TARGET, Level::DEBUG) {
-        return None;
-    }
     let WorkerServices { broker, node } = handles.services();
     let common = NodeContext {
         node: node.clone(),
@@ -172,17 +188,6 @@ fn accept_request<H>(
             return close(cause, None);
         }
     };
-    debug!(
-        target: REQUEST_LOG_TARGET,
-        api = name,
-        version,
-        correlation_id,
-        client = client_id.as_ref().map(|id| id.as_str()),
-        listener = %session.listener,
-        peer = %session.peer,
-        principal = session.principal.to_string(),
-        "request"
-    );
     let mut context = NodeContext {
         node,
         session: session.clone(),
@@ -192,6 +197,7 @@ fn accept_request<H>(
         metadata,
         throttle: None,
     };
+    log_request(&context, correlation_id);
     if !matches!(origin, RequestOrigin::ThisNode) {
         context.throttle = client_throttle(&context, api);
     }
