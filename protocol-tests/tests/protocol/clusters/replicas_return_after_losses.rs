@@ -208,16 +208,20 @@ fn write_key(cluster: &Cluster, key: &'static str, value: Option<&'static str>) 
     offset
 }
 
+/// Lets these brokers compact all that `t` has now.
+fn compact(cluster: &Cluster, brokers: &[i32]) {
+    let offset = write_key(cluster, "filler", Some("filler"));
+    cluster.wait_until("the log is compacted", || {
+        write_key(cluster, "filler", Some("filler"));
+        let has_compacted = |id: &i32| compacted_up_to(cluster.node(*id), "t") > offset;
+        brokers.iter().all(has_compacted)
+    });
+}
+
 /// Lets brokers 1 and 3 compact `t` often enough to remove a transaction and then its marker.
 fn compact_repeatedly(cluster: &Cluster) {
     for _ in 0..4 {
-        let offset = write_key(cluster, "filler", Some("filler"));
-        cluster.wait_until("the log is compacted", || {
-            write_key(cluster, "filler", Some("filler"));
-            [1, 3]
-                .iter()
-                .all(|id| compacted_up_to(cluster.node(*id), "t") > offset)
-        });
+        compact(cluster, &[1, 3]);
     }
 }
 
@@ -267,7 +271,9 @@ fn markers_and_tombstones_wait_for_a_replica_that_is_away() {
     cluster.move_partition("t", &[3, 1, 2]);
     cluster.restart(2);
     cluster.move_partition("t", &[2, 1, 3]);
-    write_key(&cluster, "filler", Some("filler"));
+    // A reader that overlaps with this compaction may get the record and miss its tombstone, as
+    // any consumer that needs longer than `delete.retention.ms`.
+    compact(&cluster, &[2]);
     let records = committed_records(&cluster);
     assert_eq!(value_of(&records, "key"), None);
     assert_eq!(value_of(&records, "deleted"), None);
