@@ -12,6 +12,7 @@ use super::context::RequestContext;
 use super::text::topic_name;
 use crate::config::{BrokerConfig, Membership};
 use crate::metadata::names;
+use crate::os::clock;
 use crate::protocol::error::ErrorCode;
 use crate::security::audit::Change;
 
@@ -26,7 +27,7 @@ pub(super) async fn create_topics(ctx: &RequestContext, names: &[&str]) {
     if names.is_empty() || !ctx.broker.controller.has_controller() {
         return;
     }
-    let _ = tokio::time::timeout(TIMEOUT, Box::pin(create_and_wait(ctx, names))).await;
+    let _ = clock::timeout(TIMEOUT, Box::pin(create_and_wait(ctx, names))).await;
 }
 
 async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {

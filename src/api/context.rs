@@ -39,6 +39,7 @@ use super::state::reachability::{self, ReachabilityHints, ip_to_string};
 use super::stats::RequestStats;
 use super::text::{invalid_request, to_arc_str};
 use super::throttle::ClientThrottle;
+use crate::os::clock;
 use crate::os::per_worker::WorkerRef;
 use crate::os::tasks::Tasks;
 
@@ -296,5 +297,5 @@ pub(super) async fn wait_until_applied(
     let mut metadata = metadata.clone();
     let applied = metadata.wait_for(|published| published.end_offset >= end_offset);
     // After the timeout the response is sent anyway, since the change is committed.
-    let _ = tokio::time::timeout(METADATA_WAIT_MAX, applied).await;
+    let _ = clock::timeout(METADATA_WAIT_MAX, applied).await;
 }

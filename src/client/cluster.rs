@@ -454,7 +454,7 @@ impl Cluster {
             if !is_starting || clock::now() >= deadline {
                 return Ok(Err(code));
             }
-            tokio::time::sleep(BACKOFF_MIN).await;
+            clock::sleep(BACKOFF_MIN).await;
         }
     }
 }

@@ -15,7 +15,6 @@ use kafka_protocol::protocol::{Request, StrBytes, VersionRange};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
-use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::encoding::{decode_response, encode_request};
@@ -68,7 +67,8 @@ impl Connection {
         timeout_after: Duration,
     ) -> Result<Self, ClientError> {
         let address = format!("{host}:{port}");
-        let connected = timeout(timeout_after, connect(host, port, security.tls.as_ref())).await;
+        let connected =
+            clock::timeout(timeout_after, connect(host, port, security.tls.as_ref())).await;
         let (stream, ends) = match connected {
             Ok(Ok(connected)) => connected,
             Ok(Err(source)) if is_tls_error(&source) => {
@@ -285,7 +285,7 @@ impl Connection {
             // A TLS connection may keep the end of the request in memory.
             self.stream.flush().await
         };
-        let written = timeout(self.timeout, write).await;
+        let written = clock::timeout(self.timeout, write).await;
         written
             .map_err(|_| self.timed_out())?
             .map_err(|source| self.disconnected(source))
@@ -293,7 +293,7 @@ impl Connection {
 
     /// Returns the next response with its header.
     async fn receive(&mut self) -> Result<Bytes, ClientError> {
-        let body = timeout(self.timeout, read_frame(&mut *self.stream)).await;
+        let body = clock::timeout(self.timeout, read_frame(&mut *self.stream)).await;
         body.map_err(|_| self.timed_out())?
             .map_err(|source| self.disconnected(source))
     }

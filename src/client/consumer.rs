@@ -232,7 +232,7 @@ impl Consumer {
         self.expire_preferred_replicas();
         let requests = self.requests();
         if requests.is_empty() {
-            tokio::time::sleep(BACKOFF).await;
+            clock::sleep(BACKOFF).await;
             return Ok(());
         }
         for broker in requests.keys() {

@@ -147,7 +147,7 @@ impl GroupMember {
             }
             if joined.error_code != 0 {
                 self.check(joined.error_code)?;
-                tokio::time::sleep(BACKOFF).await;
+                clock::sleep(BACKOFF).await;
                 continue;
             }
             self.member_id = joined.member_id.clone();
@@ -288,12 +288,12 @@ impl GroupMember {
                 .find(|code| *code != 0);
             // Offsets of an open transaction are known when it has ended.
             if code == Some(ErrorCode::UnstableOffsetCommit.code()) {
-                tokio::time::sleep(BACKOFF).await;
+                clock::sleep(BACKOFF).await;
                 continue;
             }
             if let Some(code) = code {
                 self.check(code)?;
-                tokio::time::sleep(BACKOFF).await;
+                clock::sleep(BACKOFF).await;
                 continue;
             }
             for topic in &group.topics {
@@ -383,7 +383,7 @@ impl GroupMember {
                     self.coordinator = Some(connection);
                     return Ok(response);
                 }
-                Err(error) if error.is_retriable() => tokio::time::sleep(BACKOFF).await,
+                Err(error) if error.is_retriable() => clock::sleep(BACKOFF).await,
                 Err(error) => return Err(error.into()),
             }
         }

@@ -9,7 +9,6 @@ use kafka_protocol::messages::{
     InitProducerIdRequest, MetadataResponse, ProduceRequest, ProducerId, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
-use tokio::time::sleep;
 use tracing::warn;
 use uuid::Uuid;
 
@@ -215,7 +214,7 @@ impl Producer {
             }
             // Only errors need a pause and other leaders, not the next part of a split batch.
             if waiting.values().any(|batches| batches.was_tried) {
-                sleep(BACKOFF).await;
+                clock::sleep(BACKOFF).await;
                 let metadata = cluster.metadata(Some(&[&self.topic])).await?;
                 self.update_leaders(&metadata);
             }
@@ -440,6 +439,6 @@ async fn wait_for_topic(
             return Ok(Err(code));
         }
         warn!("Error while fetching metadata: {{{topic}={code}}}");
-        sleep(BACKOFF).await;
+        clock::sleep(BACKOFF).await;
     }
 }

@@ -148,7 +148,7 @@ impl<M: Hosted> Shard<M> {
         let is_loaded = |machine: &ShardState<M>| !matches!(machine, ShardState::Loading);
         let had_to_wait = !is_loaded(&self.machine.borrow());
         let waiting = self.machine.wait_for(is_loaded);
-        match tokio::time::timeout(LOAD_WAIT_MAX, waiting).await {
+        match clock::timeout(LOAD_WAIT_MAX, waiting).await {
             Err(_) => Err(ErrorCode::CoordinatorLoadInProgress),
             Ok(Err(_)) => Err(ErrorCode::NotCoordinator),
             Ok(Ok(machine)) => match &*machine {
@@ -282,9 +282,10 @@ impl<M: Hosted> Shards<M> {
             ShardState::Loading | ShardState::Failed => None,
         };
         let handles: Vec<_> = self.shards.lock().values().map(running).collect();
-        let responses = handles.iter().flatten().map(|handle| {
-            tokio::time::timeout(LOAD_WAIT_MAX, handle.send(request.clone().into_event()))
-        });
+        let responses = handles
+            .iter()
+            .flatten()
+            .map(|handle| clock::timeout(LOAD_WAIT_MAX, handle.send(request.clone().into_event())));
         let responses = join_all(responses).await.into_iter().flatten().flatten();
         let responses: Vec<_> = responses.filter_map(A::extract_response).collect();
         let missing = handles.len() - responses.len();
@@ -304,7 +305,7 @@ impl<M: Hosted> Shards<M> {
     pub(super) async fn change_all(&self, change: &M::Event) {
         let partitions: Vec<_> = self.shards.lock().keys().copied().collect();
         let changes = partitions.iter().map(|it| self.change_shard(*it, change));
-        let changed = tokio::time::timeout(self.options.commit_timeout, join_all(changes));
+        let changed = clock::timeout(self.options.commit_timeout, join_all(changes));
         if changed.await.is_err() {
             M::log_late_change(change);
         }
@@ -478,7 +479,7 @@ async fn publish<M: Hosted>(
         };
         has_changed = true;
         for change in changes {
-            let changed = tokio::time::timeout(patience, handle.send(change.clone()));
+            let changed = clock::timeout(patience, handle.send(change.clone()));
             if changed.await.is_err() {
                 M::log_late_change(&change);
             }

@@ -197,8 +197,8 @@ async fn a_read_waits_for_earlier_writes_to_commit() {
     let mut add = Box::pin(handle.send(Event::Add(1)));
     let mut total = Box::pin(handle.send(Event::Total));
     let second = Duration::from_secs(1);
-    assert!(tokio::time::timeout(second, &mut add).await.is_err());
-    assert!(tokio::time::timeout(second, &mut total).await.is_err());
+    assert!(clock::timeout(second, &mut add).await.is_err());
+    assert!(clock::timeout(second, &mut total).await.is_err());
     assert!(done.lock().is_empty());
     let commit = journal.0.lock().commits.pop_front().unwrap();
     commit.send(Ok(())).unwrap();
@@ -375,7 +375,7 @@ async fn an_immediate_response_waits_for_no_commit() {
     journal.0.lock().holds_commits = true;
     let mut add = Box::pin(handle.send(Event::Add(1)));
     let second = Duration::from_secs(1);
-    assert!(tokio::time::timeout(second, &mut add).await.is_err());
+    assert!(clock::timeout(second, &mut add).await.is_err());
     assert_eq!(handle.send(Event::CurrentTotal).await, Ok(2));
     journal.refuses(ErrorCode::NotCoordinator);
     let refused = handle.send(Event::Add(1)).await;
@@ -392,7 +392,7 @@ async fn nothing_is_answered_before_the_replayed_records_are_committed() {
     let (handle, _done, _tasks) = start_machine(&journal);
     let mut total = Box::pin(handle.send(Event::Total));
     let second = Duration::from_secs(1);
-    assert!(tokio::time::timeout(second, &mut total).await.is_err());
+    assert!(clock::timeout(second, &mut total).await.is_err());
     let commit = journal.0.lock().commits.pop_front().unwrap();
     commit.send(Ok(())).unwrap();
     assert_eq!(total.await, Ok(0));

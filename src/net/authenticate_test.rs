@@ -1,11 +1,11 @@
 //! The time limits of logins and sessions, on a paused clock.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::time::timeout;
 
 use super::*;
 use crate::net::connection::serve_connection;
 use crate::net::connection::tests::{encode_frames, listener_context, register_connection};
+use crate::os::clock;
 use crate::os::net::{TcpStream, connected_sockets};
 use crate::security::sasl::testkit::{PLAIN, Stored, listener};
 
@@ -46,13 +46,13 @@ impl Client {
     /// The service of the tests returns a request without its size.
     async fn expect_bytes(&mut self, expected: &[u8]) {
         let mut got = vec![0; expected.len()];
-        let read = timeout(READ_LIMIT, self.0.read_exact(&mut got)).await;
+        let read = clock::timeout(READ_LIMIT, self.0.read_exact(&mut got)).await;
         read.unwrap().unwrap();
         assert_eq!(got, expected);
     }
 
     async fn expect_end(&mut self) {
-        let read = timeout(READ_LIMIT, self.0.read_u8()).await.unwrap();
+        let read = clock::timeout(READ_LIMIT, self.0.read_u8()).await.unwrap();
         assert_eq!(read.unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
     }
 

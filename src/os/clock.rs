@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use nix::time::{ClockId, clock_gettime};
+use tokio::time::Timeout;
 
 #[cfg(test)]
 use super::sim;
@@ -24,6 +25,10 @@ pub(crate) fn wall_ms() -> i64 {
 }
 
 /// The monotonic clock. While a test pauses the tokio runtime, this clock stands still as well.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "all other code reads the time here"
+)]
 pub(crate) fn now() -> Instant {
     tokio::time::Instant::now().into_std()
 }
@@ -38,13 +43,30 @@ pub(crate) fn stopwatch_nanos() -> u64 {
 }
 
 /// Sleeps until `deadline` by the clock of the tokio runtime.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "all other code sleeps through this module"
+)]
 pub(crate) async fn sleep_until(deadline: Instant) {
     tokio::time::sleep_until(deadline.into()).await;
 }
 
 /// Sleeps for `duration` by the clock of the tokio runtime.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "all other code sleeps through this module"
+)]
 pub(crate) async fn sleep(duration: Duration) {
     tokio::time::sleep(duration).await;
+}
+
+/// Cancels `work` and fails if it takes longer than `limit` by the clock of the tokio runtime.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "all other code limits time through this module"
+)]
+pub(crate) fn timeout<F: IntoFuture>(limit: Duration, work: F) -> Timeout<F::IntoFuture> {
+    tokio::time::timeout(limit, work)
 }
 
 /// Holds this thread up for `span`; not on a runtime's thread.

@@ -178,7 +178,7 @@ async fn three_voters_have_equal_logs_after_a_leader_failure() {
     for other in all.into_values() {
         let mut committed = other.high_watermark();
         let reached = committed.wait_for(|offset| *offset >= end);
-        let reached = tokio::time::timeout(Duration::from_secs(60), reached).await;
+        let reached = clock::timeout(Duration::from_secs(60), reached).await;
         reached.expect("every voter gets everything").unwrap();
     }
     drop(quorum);

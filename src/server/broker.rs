@@ -187,7 +187,7 @@ impl Broker {
 
     /// Performs a controlled shutdown, and gives clients the time to find the new leaders.
     async fn hand_over(&mut self) {
-        let has_members = tokio::time::timeout(GROUP_LIST_TIMEOUT, self.groups.may_have_members());
+        let has_members = clock::timeout(GROUP_LIST_TIMEOUT, self.groups.may_have_members());
         let redirection_time = match has_members.await {
             Ok(false) => REDIRECTION_TIME,
             Ok(true) | Err(_) => MEMBER_REDIRECTION_TIME,

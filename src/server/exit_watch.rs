@@ -19,7 +19,6 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::io::AsyncReadExt;
 use tokio::sync::watch;
-use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
@@ -189,7 +188,7 @@ impl Watcher {
         let checks = brokers.map(async |broker| {
             let responds = broker.incarnation_id == self.incarnation_id
                 || matches!(
-                    timeout(CHECK_TIMEOUT, self.connect_directly(&broker)).await,
+                    clock::timeout(CHECK_TIMEOUT, self.connect_directly(&broker)).await,
                     Ok(Ok(_) | Err(Unwatchable::Indirect | Unwatchable::NoCheck))
                 );
             responds.then_some(broker.epoch)
@@ -265,5 +264,7 @@ async fn refuses_connections(address: SocketAddr) -> bool {
         }
         false
     };
-    timeout(REFUSAL_TIMEOUT, attempts).await.unwrap_or(false)
+    clock::timeout(REFUSAL_TIMEOUT, attempts)
+        .await
+        .unwrap_or(false)
 }

@@ -108,8 +108,7 @@ impl Lifecycle {
         self.wanted.send_replace(WantedState::ShutDown);
         let deadline = clock::now() + CONTROLLED_SHUTDOWN_TIMEOUT;
         loop {
-            let responded =
-                tokio::time::timeout(NO_CONTROLLER_TIMEOUT, self.responses.changed()).await;
+            let responded = clock::timeout(NO_CONTROLLER_TIMEOUT, self.responses.changed()).await;
             let response = self.responses.borrow().clone();
             if response.should_shut_down {
                 break;
@@ -123,7 +122,7 @@ impl Lifecycle {
             }
         }
         let applied = self.metadata.wait_for(|it| is_fenced(it, self.node_id));
-        let _ = tokio::time::timeout(LAST_METADATA_TIMEOUT, applied).await;
+        let _ = clock::timeout(LAST_METADATA_TIMEOUT, applied).await;
         true
     }
 }

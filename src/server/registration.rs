@@ -150,7 +150,7 @@ pub(super) async fn register_broker(
         }
     };
     let limit = duration_from_ms(config.initial_broker_registration_timeout_ms.into());
-    let registered = tokio::time::timeout(limit, attempts).await;
+    let registered = clock::timeout(limit, attempts).await;
     let reason = reason.unwrap_or_else(|| "no active controller responds".to_owned());
     registered.unwrap_or(Err(Fault::NotRegistered(reason)))
 }
@@ -178,10 +178,7 @@ async fn try_registration(
         let response = response.map_err(|error| Failure::Temporary(error.to_string()))?;
         let changed = images.wait_for(|it| registered(&it.image) != known);
         if response.error_code != ErrorCode::StaleBrokerEpoch.code()
-            || !matches!(
-                tokio::time::timeout(ATTEMPT_TIMEOUT, changed).await,
-                Ok(Ok(_))
-            )
+            || !matches!(clock::timeout(ATTEMPT_TIMEOUT, changed).await, Ok(Ok(_)))
         {
             break response;
         }

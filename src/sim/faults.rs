@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use tokio::task::{JoinHandle, spawn_local};
-use tokio::time::timeout;
 use tracing::info;
 
 use super::client::Client;
@@ -189,7 +188,7 @@ async fn break_node(node: Rc<SimNode>, fault: NodeFault) {
 
 async fn crash_in_disk_work(node: &SimNode, crash: Crash) {
     node.host.planned_crash.set(Some((sim::below(40), crash)));
-    let _ = timeout(Duration::from_secs(1), node.ended()).await;
+    let _ = clock::timeout(Duration::from_secs(1), node.ended()).await;
     node.process().crash(crash);
     info!("node {} has crashed", node.id());
 }

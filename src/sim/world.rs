@@ -5,7 +5,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use tokio::sync::Notify;
-use tokio::time::timeout;
 use tracing::info;
 
 use super::cluster::Cluster;
@@ -15,8 +14,8 @@ use super::write_history::{self, InherentLoss, Writes};
 use crate::base::NodeId;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::topics::Partition;
-use crate::os::sim;
 use crate::os::sim::process::Process;
+use crate::os::{clock, sim};
 use crate::quorum::inspection;
 
 /// The virtual time in which a cluster without faults must complete a step.
@@ -59,7 +58,7 @@ impl World {
 
     /// The pause of a client between two operations.
     pub(super) async fn pause(&self, ms_max: usize) {
-        let _ = timeout(sim::millis(0..=ms_max), self.fault_is_near.notified()).await;
+        let _ = clock::timeout(sim::millis(0..=ms_max), self.fault_is_near.notified()).await;
     }
 
     /// The newest committed metadata.
@@ -160,6 +159,6 @@ pub(super) async fn complete_within<T>(
     work: impl Future<Output = T>,
 ) -> T {
     info!("waiting for {what}");
-    let ended = timeout(limit, work).await;
+    let ended = clock::timeout(limit, work).await;
     ended.unwrap_or_else(|_| panic!("no progress: waited {limit:?} for {what}"))
 }

@@ -13,6 +13,7 @@ use super::output::{print_error, print_line};
 use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use super::tool::Tool;
 use crate::client::Cluster;
+use crate::os::clock;
 use crate::protocol::error::ErrorCode;
 
 pub(crate) const TOOL: Tool = Tool::with_options(
@@ -132,7 +133,7 @@ async fn list_versions(options: &Options) -> Result<(), Exception> {
     let connected = properties.connect(servers, "admin-1").await;
     let mut cluster = connected.map_err(|error| no_broker_error(error, servers))?;
     while cluster.brokers().is_empty() {
-        tokio::time::sleep(BACKOFF).await;
+        clock::sleep(BACKOFF).await;
         cluster.metadata(Some(&[])).await?;
     }
     for id in cluster.brokers().keys() {

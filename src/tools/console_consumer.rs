@@ -122,7 +122,7 @@ async fn run(options: Options) -> ExitCode {
     };
     let exit_code = reader.print_records().await;
     // Without a broker, the commit and the leave request would be repeated for ever.
-    let _ = tokio::time::timeout(CLOSE_TIMEOUT, reader.close()).await;
+    let _ = clock::timeout(CLOSE_TIMEOUT, reader.close()).await;
     print_error(format_args!(
         "Processed a total of {} messages",
         reader.printed
@@ -248,7 +248,7 @@ impl Reader {
                 biased;
                 _ = term.recv() => return ExitCode::SUCCESS,
                 _ = interrupt.recv() => return ExitCode::SUCCESS,
-                received = tokio::time::timeout(idle_limit, self.next_record()) => received,
+                received = clock::timeout(idle_limit, self.next_record()) => received,
             };
             let error: ReadError = match received {
                 Ok(Ok(record)) => {

@@ -37,6 +37,7 @@ use crate::coordinator::group::requests::{
     CommitOffsets, CommittedPartition, CommittedTopic, DeleteOffsets, FetchOffsets, FetchedOffset,
     FetchedTopic, RequestedTopic,
 };
+use crate::os::clock;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::acl::{Operation, Resource};
 use crate::security::audit::Change;
@@ -176,7 +177,7 @@ async fn commit_to_group(
     let config = ctx.node.options.startup_config();
     let timeout_ms = u64::try_from(config.offsets_commit_timeout_ms).unwrap_or(0);
     let timeout = Duration::from_millis(timeout_ms);
-    let committed = tokio::time::timeout(timeout, ctx.broker.groups.send(&group, group_request));
+    let committed = clock::timeout(timeout, ctx.broker.groups.send(&group, group_request));
     // The offsets may still be committed later, so the client has to retry.
     let too_late = Err(ErrorCode::CoordinatorNotAvailable);
     committed.await.unwrap_or(too_late)?

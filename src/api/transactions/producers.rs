@@ -29,7 +29,7 @@ use crate::coordinator::txn::requests::{InitProducer, NotBumped, ProducerEpoch};
 use crate::log::producers::ActiveProducer;
 use crate::machine::request::Request;
 use crate::metadata::names;
-use crate::os::tasks;
+use crate::os::{clock, tasks};
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::acl::{Operation, Resource};
 
@@ -88,7 +88,7 @@ impl RequestContext {
             .broker
             .producer_ids
             .allocate(|| self.request_producer_ids());
-        let allocated = tokio::time::timeout(ALLOCATION_TIMEOUT, allocation).await;
+        let allocated = clock::timeout(ALLOCATION_TIMEOUT, allocation).await;
         allocated
             .ok()
             .and_then(Result::ok)

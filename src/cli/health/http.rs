@@ -12,7 +12,7 @@ use hyper_util::rt::TokioIo;
 
 use crate::config::listeners::HttpAddress;
 use crate::http::{ACCEPT_UNAVOIDABLE, Answer, Question};
-use crate::os::net;
+use crate::os::{clock, net};
 
 /// The time limit of a request, which is below that of the image's health check.
 const TIMEOUT: Duration = Duration::from_secs(4);
@@ -37,7 +37,7 @@ pub(super) async fn ask(address: &HttpAddress, question: Question, accepts_losse
         Question::Live | Question::Ready => TIMEOUT,
         Question::CanStop => CAN_STOP_TIMEOUT,
     };
-    let cause = match tokio::time::timeout(limit, get(&address, &path)).await {
+    let cause = match clock::timeout(limit, get(&address, &path)).await {
         Ok(Ok(body)) => match Answer::parse(question, &String::from_utf8_lossy(&body)) {
             Some(answer) => return answer,
             None => "the response is no answer of a node".to_owned(),

@@ -155,8 +155,7 @@ async fn unreachable(endpoint: &Endpoint) -> Option<String> {
     } else {
         &endpoint.host
     };
-    let cause = match tokio::time::timeout(CONNECT_TIMEOUT, net::connect(host, endpoint.port)).await
-    {
+    let cause = match clock::timeout(CONNECT_TIMEOUT, net::connect(host, endpoint.port)).await {
         Ok(connected) => connected.err()?.to_string(),
         Err(_) => "it does not respond in time".to_owned(),
     };

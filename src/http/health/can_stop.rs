@@ -16,7 +16,6 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join_all};
 use tokio::sync::Mutex;
-use tokio::time::timeout;
 
 use super::answer::{ACCEPT_UNAVOIDABLE, Answer, Question};
 use super::partitions::{self, Losses};
@@ -214,7 +213,7 @@ impl Findings {
 async fn image_at(quorum: &QuorumView, end_offset: i64) -> Result<Arc<MetadataImage>, String> {
     let mut images = quorum.image();
     let reached = images.wait_for(|it| it.end_offset >= end_offset);
-    match timeout(STEP_TIMEOUT, reached).await {
+    match clock::timeout(STEP_TIMEOUT, reached).await {
         Ok(Ok(published)) => Ok(published.image.clone()),
         Ok(Err(_)) | Err(_) => Err("unknown: the metadata of this node is outdated".to_owned()),
     }
@@ -240,7 +239,7 @@ async fn probe(image: &MetadataImage, id: NodeId, connector: &NodeConnector) -> 
         (request.unknown_tagged_fields).insert(tags::PROCESS_CHECK, check.encode());
         connection.call(&request).await
     };
-    let response = timeout(STEP_TIMEOUT, exchange).await;
+    let response = clock::timeout(STEP_TIMEOUT, exchange).await;
     let response = response.map_err(|_| format!("{host}:{port} did not respond in time"))?;
     let fields = response.map_err(|it| it.to_string())?.unknown_tagged_fields;
     let field = fields.get(&tags::PROCESS_CHECK);

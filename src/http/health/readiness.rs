@@ -15,7 +15,7 @@ use crate::api::context::BrokerServices;
 use crate::http::view::NodeView;
 use crate::log::dirs::LogDirs;
 use crate::os::disk::Disk;
-use crate::os::tasks;
+use crate::os::{clock, tasks};
 use crate::quorum::{LeaderContact, QuorumView};
 use crate::replica::manager::ReplicaManager;
 
@@ -70,7 +70,7 @@ impl ReadinessCheck {
             };
             tasks::run_on_own_thread("readiness", check).await
         };
-        match tokio::time::timeout(DISK_TIMEOUT, check).await {
+        match clock::timeout(DISK_TIMEOUT, check).await {
             Ok(Ok(reasons)) => reasons,
             Ok(Err(_)) | Err(_) => vec!["disk: a log directory does not respond".to_owned()],
         }

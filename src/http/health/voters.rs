@@ -135,7 +135,7 @@ async fn describe(
 ) -> Result<Description, Unknown> {
     let quorum = quorum.clone();
     let own = tasks::spawn_blocking(move || quorum.describe());
-    if let Ok(Ok(Some(own))) = tokio::time::timeout(REQUEST_TIMEOUT, own).await {
+    if let Ok(Ok(Some(own))) = clock::timeout(REQUEST_TIMEOUT, own).await {
         return Ok(Description {
             leader: own.leadership.leader.ok_or(Unknown::Election)?,
             high_watermark: own.high_watermark,

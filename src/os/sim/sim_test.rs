@@ -5,11 +5,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::time::timeout;
 
 use super::host::{Crash, Host};
 use super::net::{Detour, Link, end_connections_to, set_detour, set_link, stall_connections};
 use super::process::Process;
+use crate::os::clock;
 use crate::os::disk::{Disk, OpenMode, TempDir};
 use crate::os::net::{self, SocketOptions, TcpStream};
 
@@ -25,7 +25,7 @@ fn with_echo_server(test: impl AsyncFnOnce(Rc<Process>, TcpStream) + Send + 'sta
                 stream.write_u8(byte).await.unwrap();
             }
         });
-        crate::os::clock::sleep(Duration::from_secs(1)).await;
+        clock::sleep(Duration::from_secs(1)).await;
         let client = Process::start(&Host::new(2, dir.path()), std::future::pending());
         let test = client.spawn(async { test(server, connect().await.unwrap()).await });
         test.await.unwrap();
@@ -37,7 +37,7 @@ async fn connect() -> Result<TcpStream, ErrorKind> {
 }
 
 async fn soon<T>(work: impl Future<Output = io::Result<T>>) -> Result<T, ErrorKind> {
-    let result = timeout(Duration::from_secs(10), work).await;
+    let result = clock::timeout(Duration::from_secs(10), work).await;
     result
         .map_err(|_| ErrorKind::TimedOut)?
         .map_err(|error| error.kind())

@@ -117,7 +117,7 @@ impl VoterClient {
         request: AppendBatchesRequest,
     ) -> Result<AppendBatchesResponse, RequestError> {
         if !self.retry_delay.is_zero() {
-            let _ = tokio::time::timeout(self.retry_delay, self.returns.changed()).await;
+            let _ = clock::timeout(self.retry_delay, self.returns.changed()).await;
         }
         let (peers, voter, vote) = (self.peers.clone(), self.voter, request.vote.clone());
         let check = |response: &AppendBatchesResponse| match response.checks_receiver {

@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use tokio::time::timeout;
-
 use super::steps::{sleep_ms, start_all};
-use crate::os::sim;
 use crate::os::sim::net::{self, Link};
+use crate::os::{clock, sim};
 use crate::sim::admin;
 use crate::sim::client::Client;
 use crate::sim::node::SimNode;
@@ -44,7 +42,7 @@ pub(super) async fn interrupt_copy(mut client: Client) {
     }
     empty.start();
     let copying = begun_copy(empty, cluster.node(leader));
-    let _ = timeout(Duration::from_secs(2), copying).await;
+    let _ = clock::timeout(Duration::from_secs(2), copying).await;
 
     cluster.set_links(&holders, &cluster.ids(), Link::CUT);
     if sim::one_in(2) {
