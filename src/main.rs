@@ -7,6 +7,7 @@ mod client;
 mod config;
 mod controller;
 mod coordinator;
+mod dev;
 mod http;
 mod log;
 mod machine;

@@ -138,10 +138,31 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "dev",
+        &[
+            "base",
+            "os",
+            "protocol",
+            "config",
+            "client",
+            "security",
+            "log",
+            "machine",
+            "metadata",
+            "controller",
+            "quorum",
+            "replica",
+            "coordinator",
+            "api",
+            "http",
+            "server",
+        ],
+    ),
+    (
         "cli",
         &[
             "base", "os", "protocol", "config", "client", "security", "log", "metadata", "quorum",
-            "http", "server", "tools",
+            "http", "server", "dev", "tools",
         ],
     ),
     (

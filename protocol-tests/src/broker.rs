@@ -145,6 +145,13 @@ impl Broker {
         }
     }
 
+    /// A broker that another process runs on this machine, as the address for clients.
+    pub(crate) fn at_port(port: u16) -> Self {
+        let mut broker = Self::prepare(&[]);
+        broker.port = port;
+        broker
+    }
+
     /// Adds a setting that applies from the next start on.
     pub fn set_option(&mut self, key: &str, value: &str) {
         self.settings.push((key.to_owned(), value.to_owned()));

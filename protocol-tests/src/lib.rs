@@ -15,6 +15,7 @@ pub mod certificates;
 pub mod checked_load;
 pub mod cluster;
 pub mod containers;
+pub mod dev;
 pub mod first_message;
 pub mod group_scale;
 pub mod group_steps;

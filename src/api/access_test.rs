@@ -151,6 +151,7 @@ impl TestBroker {
             options: node.options.clone(),
             tls: Default::default(),
             listeners_without_host: Vec::new(),
+            advertised: None,
             metadata: metadata.subscribe(),
             quorum: quorum.clone(),
             shutdown: Tasks::new(),

@@ -31,6 +31,7 @@ use crate::security::session::Session;
 use crate::security::tls::TlsListeners;
 
 use super::errors::partition_error;
+use super::state::advertised::AdvertisedAddresses;
 use super::state::client_metrics::ClientMetrics;
 use super::state::creation_failures::CreationFailures;
 use super::state::fetch_session::FetchSessionCache;
@@ -57,6 +58,8 @@ pub(crate) struct NodeServices {
     pub(crate) tls: TlsListeners,
     /// The listeners of this node whose advertised address has no host.
     pub(crate) listeners_without_host: Vec<String>,
+    /// Set only under `barnabas dev`.
+    pub(crate) advertised: Option<Arc<AdvertisedAddresses>>,
     pub(crate) metadata: watch::Receiver<PublishedImage>,
     pub(crate) quorum: QuorumView,
     /// Signals that the node is stopping; pending requests then end early.
@@ -192,10 +195,16 @@ impl NodeContext {
     }
 
     fn node_address(&self, node: &BrokerAddress<'_>) -> NodeAddress {
+        let advertised = self.node.advertised.as_ref();
+        let replaced = advertised.and_then(|it| it.of_node(node.id, &self.session));
+        let (host, port) = replaced.unwrap_or_else(|| {
+            let host = self.client_visible_host(node.id, &self.session.listener, node.host);
+            (host, node.port)
+        });
         NodeAddress {
             id: node.id,
-            host: self.client_visible_host(node.id, &self.session.listener, node.host),
-            port: node.port,
+            host,
+            port,
             rack: node.rack.map(str::to_owned),
             fenced: node.fenced,
         }

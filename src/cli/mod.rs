@@ -5,11 +5,13 @@
 //! - `logger_aliases`: the former paths of modules in its filter
 //! - `signals`: the signals that stop a node
 //! - `setup`: writes the configuration of a container
+//! - `dev`: runs a cluster for tests
 //! - `health`: asks a node whether it is live, ready or can be stopped
 //! - `scripts`: the scripts of Kafka, and the commands that take their place
 //! - `storage`: formats and describes log directories
 //! - `quorum`: compares copies of the metadata, and rebuilds a quorum
 
+mod dev;
 mod health;
 mod logger_aliases;
 mod logging;
@@ -27,6 +29,7 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
 
+use self::logging::Stream;
 use self::scripts::Script;
 use self::settings::StartArgs;
 use self::signals::StopSignals;
@@ -54,6 +57,11 @@ struct Cli {
 enum Command {
     /// Start a node. An empty data directory is formatted.
     Start(StartArgs),
+    /// Run a cluster for tests in one process, with temporary data and an HTTP API that controls it.
+    ///
+    /// When the cluster is ready, standard output gets the lines BOOTSTRAP_SERVERS=... and
+    /// CONTROL_URL=.... The log goes to standard error. Options apply to all nodes, as for `start`.
+    Dev(Box<dev::DevArgs>),
     /// Write the configuration of a container from mounted files and KAFKA_* variables.
     Setup(setup::SetupArgs),
     /// Ask a node whether it is live, ready, or can be stopped.
@@ -94,6 +102,7 @@ pub(crate) fn run() -> ExitCode {
     }
     let cli = Cli::parse_from(words);
     let start = match cli.command {
+        Some(Command::Dev(args)) => return run_dev(*args),
         Some(Command::Setup(args)) => return set_up(&args),
         Some(Command::Health(args)) => return check_health(&args),
         Some(Command::Quorum(command)) => return repair_quorum(command),
@@ -107,7 +116,7 @@ pub(crate) fn run() -> ExitCode {
         Some(Command::Start(start)) => start,
         None => StartArgs::default(),
     };
-    let _log = logging::initialize();
+    let _log = logging::initialize(Stream::Stdout);
     let config = match settings::load_config(&start) {
         Ok(config) => config,
         Err(why) => return fail(&why),
@@ -123,6 +132,25 @@ pub(crate) fn run() -> ExitCode {
             runtime.shutdown_background();
             code
         }
+        Err(why) => fail(&format!("the async runtime cannot start: {why}")),
+    }
+}
+
+fn run_dev(args: dev::DevArgs) -> ExitCode {
+    let _log = logging::initialize(Stream::Stderr);
+    limits::raise_open_file_limit();
+    limits::warn_of_limited_address_space();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    let ended = runtime.map(|runtime| {
+        let ended = runtime.block_on(Box::pin(dev::run(args)));
+        runtime.shutdown_background();
+        ended
+    });
+    match ended {
+        Ok(Ok(())) => ExitCode::SUCCESS,
+        Ok(Err(why)) => fail(&why),
         Err(why) => fail(&format!("the async runtime cannot start: {why}")),
     }
 }

@@ -62,9 +62,18 @@ const METRICS_HINT: &str = "there is no JMX; KAFKA_HTTP_ADDRESS=:9404 serves met
 
 /// Reads and checks all options. Logs warnings about options that are unknown or probably mistaken.
 pub(super) fn load_config(start: &StartArgs) -> Result<BrokerConfig, String> {
+    load_completed_config(start, |_| Ok(()))
+}
+
+/// The same with the settings that `complete` adds to those of the user.
+pub(super) fn load_completed_config(
+    start: &StartArgs,
+    complete: impl FnOnce(&mut Vec<Setting>) -> Result<(), String>,
+) -> Result<BrokerConfig, String> {
     let mut settings = collect_settings(start)?;
     replace_placeholders(&mut settings)
         .map_err(|error| origin::explain_error(&error, &settings))?;
+    complete(&mut settings)?;
     read_files_with_users(&mut settings)?;
     settings.extend(origin::derive_listeners(&settings));
     for message in origin::choose_directories(&mut settings, &directory_presence) {

@@ -175,6 +175,13 @@ impl BrokerConfig {
         items.iter().map(|item| parse_address_limit(item)).collect()
     }
 
+    /// The cluster id in the option `cluster.id`, or else in the variable `CLUSTER_ID`.
+    pub(crate) fn given_cluster_id(&self) -> Option<&str> {
+        let option = self.given.get("cluster.id").map(|id| id.trim());
+        let given = option.or(self.cluster_id_variable.as_deref());
+        given.filter(|id| !id.is_empty())
+    }
+
     /// The users with all permissions (`super.users`, an option of Kafka's authorizer).
     pub(crate) fn super_users(&self) -> Vec<String> {
         let list = self.given.get("super.users").map_or("", String::as_str);

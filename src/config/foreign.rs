@@ -13,7 +13,7 @@ use super::value::parse_list;
 pub(crate) fn bitnami_variable(setting: &Setting) -> Option<&String> {
     match &setting.origin {
         Origin::Variable(name) => Some(name).filter(|name| name.starts_with(BITNAMI_PREFIX)),
-        Origin::Line(..) | Origin::CommandLine => None,
+        Origin::Line(..) | Origin::CommandLine | Origin::Dev => None,
     }
 }
 

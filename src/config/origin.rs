@@ -20,6 +20,8 @@ pub(crate) enum Origin {
     Variable(String),
     /// The command line option `--override`.
     CommandLine,
+    /// `barnabas dev`, which adds options for each of its nodes.
+    Dev,
 }
 
 impl fmt::Display for Origin {
@@ -28,6 +30,7 @@ impl fmt::Display for Origin {
             Self::Line(line, file) => write!(f, "line {line} of {file}"),
             Self::Variable(name) => f.write_str(name),
             Self::CommandLine => f.write_str("--override"),
+            Self::Dev => f.write_str("barnabas dev"),
         }
     }
 }

@@ -26,7 +26,7 @@ use super::view::NodeView;
 use crate::config::listeners::HttpAddress;
 use crate::os::clock;
 use crate::os::log_limit::LogLimit;
-use crate::os::net::{self, SocketOptions, TcpListener, TcpStream};
+use crate::os::net::{self, BoundSocket, SocketOptions, TcpListener, TcpStream};
 use crate::os::tasks::Tasks;
 
 /// The number of connections that are open at once.
@@ -49,13 +49,24 @@ pub(crate) struct HttpServer {
 impl HttpServer {
     /// Listens on the address, and serves what `node` has at the time of each request.
     pub(crate) async fn start(address: &HttpAddress, node: Arc<NodeView>) -> io::Result<Self> {
-        let address = net::resolve(&address.host, address.port).await?;
-        let socket = net::bind(address, SOCKET_OPTIONS)?;
+        let socket = Self::bind(address).await?;
         let address = socket.local_addr()?;
-        let listener = socket.listen()?;
+        let server = Self::serve(socket, routes::router(node))?;
         info!("serving metrics at http://{address}/metrics");
+        Ok(server)
+    }
+
+    /// Takes a port, but leaves it closed.
+    pub(crate) async fn bind(address: &HttpAddress) -> io::Result<BoundSocket> {
+        let address = net::resolve(&address.host, address.port).await?;
+        net::bind(address, SOCKET_OPTIONS)
+    }
+
+    /// Opens the port, and serves these routes.
+    pub(crate) fn serve(socket: BoundSocket, router: Router) -> io::Result<Self> {
+        let listener = socket.listen()?;
         let connections = Arc::new(Connections {
-            router: routes::router(node),
+            router,
             open: Mutex::default(),
             log_limit: LogLimit::default(),
         });

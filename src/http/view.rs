@@ -81,7 +81,7 @@ impl<T> SetOnce<T> {
         assert!(self.0.set(part).is_ok(), "a node creates each part once");
     }
 
-    pub(super) fn get(&self) -> Option<&T> {
+    pub(crate) fn get(&self) -> Option<&T> {
         self.0.get()
     }
 }

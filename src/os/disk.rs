@@ -6,8 +6,9 @@ use std::cell::Cell;
 use std::fs;
 use std::io::{self, IoSlice, Read};
 use std::os::fd::{AsFd, BorrowedFd};
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
 use twox_hash::XxHash3_64;
@@ -20,10 +21,21 @@ use crate::base::LockId;
 /// The number of bytes that one call of [`with_nonblocking_reads`] may read.
 const NONBLOCKING_READ_BYTES: usize = 128 << 10;
 
+static SKIPS_SYNCS: AtomicBool = AtomicBool::new(false);
+
 thread_local! {
     /// How many bytes this thread may still read from the page cache; `None` if it may wait for the
     /// disk.
     static NONBLOCKING_BYTES_LEFT: Cell<Option<usize>> = const { Cell::new(None) };
+}
+
+/// Turns all syncs of this process into nothing. Only for data that ends with the process.
+pub(crate) fn skip_all_syncs() {
+    SKIPS_SYNCS.store(true, Ordering::Relaxed);
+}
+
+pub(super) fn skips_syncs() -> bool {
+    SKIPS_SYNCS.load(Ordering::Relaxed)
 }
 
 /// Runs `work`, which must only read files, without waiting for the disk. A read fails with
@@ -165,6 +177,11 @@ impl Disk {
         Ok(())
     }
 
+    /// Creates a directory that other users cannot enter; fails if the name exists.
+    pub(crate) fn create_private_dir(self, path: &Path) -> io::Result<()> {
+        fs::DirBuilder::new().mode(0o700).create(path)
+    }
+
     /// Lists a directory, sorted by name. Names that are not valid UTF-8 are left out.
     pub(crate) fn list(self, path: &Path) -> io::Result<Vec<DirEntry>> {
         let mut entries = Vec::new();
@@ -250,6 +267,9 @@ impl Disk {
         sim::hooks::before_disk_change()?;
         #[cfg(test)]
         if sim_disk::record_dir_sync(path)? {
+            return Ok(());
+        }
+        if skips_syncs() {
             return Ok(());
         }
         let dir = fs::OpenOptions::new().read(true).open(path)?;
@@ -465,6 +485,9 @@ impl File {
         sim::hooks::before_disk_change()?;
         #[cfg(test)]
         if sim_disk::record_sync(&self.0)? {
+            return Ok(());
+        }
+        if skips_syncs() {
             return Ok(());
         }
         self.0.sync_data().map_err(|error| {

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 
+use super::disk;
 #[cfg(test)]
 use super::{sim, sim_disk};
 
@@ -76,6 +77,9 @@ impl FileSystem {
         sim::hooks::before_disk_change()?;
         #[cfg(test)]
         if sim_disk::record_tree_sync(&self.path)? {
+            return Ok(());
+        }
+        if disk::skips_syncs() {
             return Ok(());
         }
         nix::unistd::syncfs(&self.dir)?;

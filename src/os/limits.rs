@@ -3,6 +3,8 @@
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tracing::warn;
 
+use super::node_threads;
+
 /// Raises the limit of open files to the maximum that the process may set.
 pub(crate) fn raise_open_file_limit() {
     let raised = getrlimit(Resource::RLIMIT_NOFILE)
@@ -17,6 +19,11 @@ pub(crate) fn open_file_limit() -> usize {
     let limit = getrlimit(Resource::RLIMIT_NOFILE).ok();
     let limit = limit.and_then(|(soft, _)| usize::try_from(soft).ok());
     limit.unwrap_or(usize::MAX)
+}
+
+/// The part of [`open_file_limit`] for the node of this thread.
+pub(crate) fn open_file_limit_of_node() -> usize {
+    open_file_limit() / node_threads::current().map_or(1, |node| node.nodes_in_process)
 }
 
 /// Warns if the system limits address space. The decoder reserves memory by lengths in requests

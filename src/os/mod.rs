@@ -14,6 +14,7 @@ pub(crate) mod log_levels;
 pub(crate) mod log_limit;
 pub(crate) mod net;
 pub(crate) mod node_denial;
+pub(crate) mod node_threads;
 pub(crate) mod page_cache;
 pub(crate) mod per_worker;
 pub(crate) mod process;

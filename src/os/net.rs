@@ -106,6 +106,34 @@ impl BoundSocket {
     }
 }
 
+/// A port that refuses connections, and that the system gives to no socket that asks for a free one.
+/// [`bind`] can still take it.
+#[derive(Debug)]
+pub(crate) struct ReservedPort {
+    /// The address with the actual port.
+    pub(crate) address: SocketAddr,
+    _socket: BoundSocket,
+}
+
+/// Reserves the port of `address`; port 0 lets the system choose one.
+pub(crate) fn reserve(address: SocketAddr) -> io::Result<ReservedPort> {
+    let options = SocketOptions {
+        backlog: 0,
+        send_buffer: None,
+        receive_buffer: None,
+    };
+    let bound = bind(address, options)?;
+    match &bound {
+        BoundSocket::Real { socket, .. } => socket.set_reuse_address(true)?,
+        #[cfg(test)]
+        BoundSocket::Simulated(_) => {}
+    }
+    Ok(ReservedPort {
+        address: bound.local_addr()?,
+        _socket: bound,
+    })
+}
+
 /// Listens on `address`; port 0 lets the system choose a port.
 #[cfg(test)]
 pub(crate) fn listen(address: SocketAddr, options: SocketOptions) -> io::Result<TcpListener> {

@@ -9,15 +9,19 @@ use std::thread;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinHandle;
 use tokio_util::task::TaskTracker;
 use tracing::error;
 
+use super::node_threads::{self, NodeThreads};
 use super::per_worker;
 #[cfg(test)]
 use super::sim;
 use super::stop_signal::StopSignal;
+
+/// The most workers of a node that shares its process with others, and is started again at each reset.
+const SHARED_PROCESS_WORKERS_MAX: usize = 4;
 
 /// A group of tasks that are stopped together.
 #[derive(Clone, Debug, Default)]
@@ -164,9 +168,13 @@ pub(crate) fn run_on_threads(threads: usize, work: impl Fn() + Sync) {
     if sim::is_active() {
         return work();
     }
+    let node = node_threads::current();
     thread::scope(|scope| {
         for _ in 1..threads {
-            scope.spawn(&work);
+            scope.spawn(|| {
+                node.iter().for_each(NodeThreads::adopt_current_thread);
+                work();
+            });
         }
         work();
     });
@@ -205,7 +213,39 @@ pub(crate) fn spawn_thread(
             work();
         }
     };
-    thread::Builder::new().name(name.to_owned()).spawn(work)
+    let thread = thread::Builder::new().name(name.to_owned());
+    match node_threads::current() {
+        Some(node) => thread.spawn(node.own_thread(work)),
+        None => thread.spawn(work),
+    }
+}
+
+/// Starts the first thread of a node that shares its process with others. Returns its runtime, which
+/// ends with `main`.
+pub(crate) fn spawn_node_thread(
+    node: &Arc<NodeThreads>,
+    main: impl Future<Output = ()> + Send + 'static,
+) -> io::Result<Handle> {
+    let (sender, handle) = std::sync::mpsc::sync_channel(1);
+    let work = node.own_thread(move || match new_runtime() {
+        Ok(runtime) => {
+            drop(sender.send(Ok(runtime.handle().clone())));
+            runtime.block_on(node_threads::run_until_crash(main));
+        }
+        Err(error) => drop(sender.send(Err(error))),
+    });
+    let name = format!("node-{}", node.id);
+    thread::Builder::new().name(name).spawn(work)?;
+    handle.recv().map_err(io::Error::other)?
+}
+
+/// Creates a runtime for a single thread. Its blocking jobs belong to the node of the current thread.
+fn new_runtime() -> io::Result<Runtime> {
+    let mut builder = Builder::new_current_thread();
+    if let Some(node) = node_threads::current() {
+        builder.on_thread_start(move || node.adopt_current_thread());
+    }
+    builder.enable_all().build()
 }
 
 /// Runs a future that may block or compute for long on a thread that ends with it. A thread of the
@@ -216,13 +256,13 @@ pub(crate) async fn run_on_own_thread<T: Send + 'static>(
 ) -> io::Result<T> {
     let (runtime, (mut done, output)) = (Handle::current(), tokio::sync::oneshot::channel());
     spawn_thread(name, move || {
-        runtime.block_on(async move {
+        runtime.block_on(node_threads::run_until_crash(async move {
             tokio::select! {
                 biased;
                 () = done.closed() => {}
                 output = work => drop(done.send(output)),
             }
-        });
+        }));
     })?;
     output.await.map_err(io::Error::other)
 }
@@ -253,7 +293,10 @@ pub(crate) struct WorkerSlot {
 impl WorkerPool {
     /// Starts one worker thread for each processor.
     pub(crate) fn start(name: &'static str) -> io::Result<Arc<Self>> {
-        let count = per_worker::worker_count();
+        let count = match node_threads::current() {
+            Some(_) => per_worker::worker_count().min(SHARED_PROCESS_WORKERS_MAX),
+            None => per_worker::worker_count(),
+        };
         let stop = StopSignal::default();
         let mut workers = Vec::with_capacity(count);
         #[cfg(test)]
@@ -265,7 +308,7 @@ impl WorkerPool {
             return Ok(Arc::new(Self { workers, stop }));
         }
         for worker in 0..count {
-            let runtime = Builder::new_current_thread().enable_all().build()?;
+            let runtime = new_runtime()?;
             workers.push(Worker {
                 runtime: runtime.handle().clone(),
                 slots_in_use: AtomicUsize::new(0),
@@ -273,7 +316,7 @@ impl WorkerPool {
             let stopped = stop.clone();
             spawn_thread(name, move || {
                 per_worker::become_worker(worker);
-                runtime.block_on(stopped.wait());
+                runtime.block_on(node_threads::run_until_crash(stopped.wait()));
             })?;
         }
         Ok(Arc::new(Self { workers, stop }))
@@ -338,6 +381,7 @@ where
         sim::process::spawn(make_future());
         return Ok(());
     }
-    let runtime = Builder::new_current_thread().enable_all().build()?;
-    spawn_thread(name, move || runtime.block_on(make_future())).map(drop)
+    let runtime = new_runtime()?;
+    let work = move || runtime.block_on(node_threads::run_until_crash(make_future()));
+    spawn_thread(name, work).map(drop)
 }

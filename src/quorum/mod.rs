@@ -80,8 +80,9 @@ pub(crate) use repair::rebuild::{Rebuild, spans_rebuild};
 pub(crate) use rpc::peers::VoterTransport;
 pub(crate) use settings::{FETCH_BYTES_MAX, NAMES_ONLY_ITSELF, Retention, Settings, Timeouts};
 pub(crate) use stats::QuorumCounts;
+pub(crate) use storage::open::PARTITION_DIR;
 pub(crate) use storage::snapshot::{
-    SnapshotId, read_bootstrap_records, write_bootstrap_records, write_initial_voters,
+    DEV_MARK, SnapshotId, read_bootstrap_records, write_bootstrap_records, write_initial_voters,
 };
 pub(crate) use storage::stored_voters::{StoredVoters, VoterIds, is_log_of_controller};
 pub(crate) use view::{QuorumDescription, QuorumPosition, QuorumView};

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use tokio::sync::watch;
 use tracing::{error, info, warn};
 
 use super::authentication::NodeSasl;
@@ -10,6 +11,7 @@ use super::credentials::{self, UsersOnDisk};
 use super::event_log;
 use super::fault::Fault;
 use super::listeners::BoundListeners;
+pub(crate) use super::parts::DevParts;
 use super::parts::NodeParts;
 use super::preflight::StartPlan;
 use super::publish::Publisher;
@@ -24,11 +26,11 @@ use crate::log::dirs::LogDirs;
 use crate::log::dirs::log_dir::LockedDir;
 use crate::log::layout::LOCK;
 use crate::metadata::bootstrap;
-use crate::metadata::record::Record;
+use crate::metadata::record::{ProducerIdsRecord, Record};
 use crate::os::disk::Disk;
 use crate::os::random;
 use crate::os::tasks::{Tasks, WorkerPool};
-use crate::quorum::{self, Quorum};
+use crate::quorum::{self, PublishedImage, Quorum};
 use crate::security::session::ListenerKind;
 use crate::security::tls::TlsListeners;
 
@@ -49,6 +51,15 @@ pub(crate) struct Node {
 impl Node {
     /// Starts a node. A broker has joined its cluster and serves clients when this returns.
     pub(crate) async fn start(config: BrokerConfig) -> Result<Self, Fault> {
+        Self::start_with(config, None).await
+    }
+
+    /// Starts a node of `barnabas dev`.
+    pub(crate) async fn start_for_dev(config: BrokerConfig, dev: DevParts) -> Result<Self, Fault> {
+        Self::start_with(config, Some(dev)).await
+    }
+
+    async fn start_with(config: BrokerConfig, dev: Option<DevParts>) -> Result<Self, Fault> {
         event_log::start::log_version(&config);
         let view = Arc::new(NodeView::new(&config));
         let http = start_http_server(&config, &view).await?;
@@ -58,14 +69,23 @@ impl Node {
             warn!("{warning}");
         }
         let id = NodeId(config.node_id);
-        let plan = preflight::check(&config)?;
+        let mut plan = preflight::check(&config)?;
         let tls = TlsListeners::load(&config).and_then(|tls| {
             tls.check_between_nodes(&config, plan.membership)?;
             Ok(tls)
         });
         let tls = tls.map_err(|(listener, source)| Fault::Tls { listener, source })?;
         let sasl = NodeSasl::load(&config, plan.membership.is_only_voter())?;
-        let first_records = first_records(&config, &plan)?;
+        let mut first_records = first_records(&config, &plan)?;
+        if let Some(dev) = &dev {
+            // Empty directories deserve no warning here.
+            plan.empty_dirs.clear();
+            first_records.push(Record::from(ProducerIdsRecord {
+                broker_id: NodeId(-1),
+                broker_epoch: -1,
+                next_producer_id: dev.first_producer_id,
+            }));
+        }
         let users_on_disk = users_on_disk(&config, &plan, &sasl, &first_records)?;
         let broker_listeners = BoundListeners::bind(&config, ListenerKind::Broker).await?;
         let controller_listeners = BoundListeners::bind(&config, ListenerKind::Controller).await?;
@@ -112,6 +132,7 @@ impl Node {
             request_stats,
             workers,
             tasks,
+            dev,
         };
         let mut route = ControllerRoute {
             node_id: id,
@@ -173,6 +194,23 @@ impl Node {
             locks: (opened.metadata_dir_lock, unused_dirs),
             http,
         })
+    }
+
+    pub(crate) fn view(&self) -> &Arc<NodeView> {
+        &self.parts.view
+    }
+
+    /// The tasks that connections depend on.
+    pub(crate) fn tasks(&self) -> Tasks {
+        self.parts.tasks.clone()
+    }
+
+    /// The metadata that the handlers of the broker use, or else those of the controller.
+    pub(crate) fn metadata(&self) -> watch::Receiver<PublishedImage> {
+        match self.broker {
+            Some(_) => self.parts.applied.subscribe(),
+            None => self.quorum.image(),
+        }
     }
 
     /// Waits until a part of the node has failed, so that the node must stop.

@@ -7,8 +7,9 @@ use tokio::sync::watch;
 use super::authentication::NodeSasl;
 use super::credentials::UsersOnDisk;
 use crate::api::context::NodeServices;
+use crate::api::state::advertised::AdvertisedAddresses;
 use crate::api::stats::RequestStats;
-use crate::base::{LockId, NodeId, Uuid};
+use crate::base::{LockId, NodeId, ProducerId, Uuid};
 use crate::config::Membership;
 use crate::config::options::Options;
 use crate::http::NodeView;
@@ -17,6 +18,13 @@ use crate::quorum::{PublishedImage, QuorumView};
 use crate::security::authorizer::Authorizer;
 use crate::security::quota::clients::ClientRates;
 use crate::security::tls::TlsListeners;
+
+/// What a node of `barnabas dev` gets beyond its options.
+pub(crate) struct DevParts {
+    /// The first producer id of a new cluster.
+    pub(crate) first_producer_id: ProducerId,
+    pub(crate) advertised: Arc<AdvertisedAddresses>,
+}
 
 pub(super) struct NodeParts {
     pub(super) id: NodeId,
@@ -42,6 +50,8 @@ pub(super) struct NodeParts {
     pub(super) workers: Arc<WorkerPool>,
     /// The tasks that connections depend on. A part that fails stops them, and so the node.
     pub(super) tasks: Tasks,
+    /// `None` on a normal node.
+    pub(super) dev: Option<DevParts>,
 }
 
 impl NodeParts {
@@ -63,6 +73,7 @@ impl NodeParts {
                 .startup_config()
                 .endpoints
                 .listeners_without_host(),
+            advertised: self.dev.as_ref().map(|dev| dev.advertised.clone()),
             metadata,
             quorum: self.quorum.clone(),
             shutdown: listener_tasks.clone(),

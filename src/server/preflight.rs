@@ -387,9 +387,8 @@ fn choose_cluster_id(
     membership: Membership,
     found: &FoundDirectories,
 ) -> Result<String, Fault> {
-    let option = config.given.get("cluster.id").map(|id| id.trim());
-    let given = option.or(config.cluster_id_variable.as_deref());
-    let given = given.filter(|id| !id.is_empty()).map(str::to_owned);
+    let option = config.given.get("cluster.id");
+    let given = config.given_cluster_id().map(str::to_owned);
     match (found.cluster_id(), given) {
         (Some((dir, stored)), Some(configured)) if *stored != configured => {
             // The image sets the variable to a default, which contradicts nothing.

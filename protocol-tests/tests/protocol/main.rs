@@ -6,6 +6,7 @@ mod clients;
 mod clusters;
 mod containers;
 mod costs;
+mod dev;
 mod groups;
 mod installation;
 mod monitoring;

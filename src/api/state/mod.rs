@@ -3,9 +3,11 @@
 //! - `fetch_session`: the partitions that each client fetches.
 //! - `producer_ids`: the block of producer ids that this broker hands out.
 //! - `reachability`: the address that clients get, and whether they come back to it.
+//! - `advertised`: the addresses that clients of `barnabas dev` get.
 //! - `creation_failures`: logs why a missing topic cannot be created.
 //! - `client_metrics`: the metrics that clients push.
 
+pub(crate) mod advertised;
 pub(crate) mod client_metrics;
 pub(super) mod creation_failures;
 pub(crate) mod fetch_session;

@@ -21,6 +21,7 @@ use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use self::line::{Format, Line};
+pub(crate) use self::output::Stream;
 use self::output::{NodeOutput, ToolOutput, write_line};
 use super::logger_aliases::with_aliases;
 use crate::os::log_levels;
@@ -47,7 +48,7 @@ impl Drop for NodeLog {
 
 /// Starts logging with the levels in `BARNABAS_LOG`, such as `info,barnabas::net=debug`, and in the
 /// format that `BARNABAS_LOG_FORMAT` names.
-pub(crate) fn initialize() -> NodeLog {
+pub(crate) fn initialize(stream: Stream) -> NodeLog {
     let (given, format_name) = (variable("BARNABAS_LOG"), variable("BARNABAS_LOG_FORMAT"));
     let (chosen, ignored) = complete_filter(&given);
     let format = parse_format(&format_name);
@@ -55,6 +56,7 @@ pub(crate) fn initialize() -> NodeLog {
     let (filter, handle) = reload::Layer::new(targets);
     let levels = handle.clone();
     let output = NodeOutput::new(
+        stream,
         *FORMAT.get_or_init(|| format.unwrap_or(Format::Text)),
         move |logger| {
             let is_enabled = levels.with_current(|it| it.would_enable(logger, &Level::DEBUG));
@@ -195,7 +197,7 @@ mod tests {
     fn a_panic_is_one_line_in_the_format_of_the_log() {
         const CHILD: &str = "BARNABAS_TEST_PANIC";
         if std::env::var_os(CHILD).is_some() {
-            let _log = initialize();
+            let _log = initialize(Stream::Stdout);
             std::thread::spawn(|| panic!("one\ntwo"))
                 .join()
                 .unwrap_err();

@@ -10,15 +10,23 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::layer::Context;
 
-use super::line::{Format, Line};
+use super::line::{Format, Line, Value};
 use super::summaries::{Summaries, subject_of};
-use crate::os::clock;
+use crate::os::{clock, node_threads};
 
-/// Writes the log of a node to standard output.
+/// Where the log of a node goes.
+#[derive(Clone, Copy)]
+pub(crate) enum Stream {
+    Stdout,
+    Stderr,
+}
+
+/// Writes the log of a node.
 #[derive(Clone)]
 pub(super) struct NodeOutput(Arc<Shared>);
 
 struct Shared {
+    stream: Stream,
     format: Format,
     /// Whether a logger has the level debug, at which none of its lines is omitted.
     has_debug_level: Box<dyn Fn(&str) -> bool + Send + Sync>,
@@ -37,10 +45,12 @@ pub(super) struct ToolOutput;
 
 impl NodeOutput {
     pub(super) fn new(
+        stream: Stream,
         format: Format,
         has_debug_level: impl Fn(&str) -> bool + Send + Sync + 'static,
     ) -> Self {
         Self(Arc::new(Shared {
+            stream,
             format,
             has_debug_level: Box::new(has_debug_level),
             pending: Mutex::default(),
@@ -89,14 +99,21 @@ impl NodeOutput {
 
     fn write_all(&self, lines: &[Line]) {
         for line in lines {
-            write_line(io::stdout(), line, self.0.format);
+            match self.0.stream {
+                Stream::Stdout => write_line(io::stdout(), line, self.0.format),
+                Stream::Stderr => write_line(io::stderr(), line, self.0.format),
+            }
         }
     }
 }
 
 impl<S: Subscriber> Layer<S> for NodeOutput {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
-        let line = Line::of_event(event);
+        let mut line = Line::of_event(event);
+        if let Some(node) = node_threads::current() {
+            let id = Value::Literal(node.id.to_string());
+            line.fields.push(("on_node", id));
+        }
         if self.admit(&line) {
             self.write_all(&[line]);
         }

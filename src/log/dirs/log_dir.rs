@@ -22,6 +22,7 @@ use crate::log::log::Log;
 use crate::log::read::WeakLogReader;
 use crate::log::recovery::{self, LogOpenOptions, RecoveryProgress};
 use crate::os::disk::{Disk, DiskSpace, FileLock};
+use crate::os::node_threads;
 use crate::os::random;
 
 /// The cluster and node that a log directory must belong to.
@@ -644,7 +645,8 @@ impl LockedDir {
 
 impl Drop for LockedDir {
     fn drop(&mut self) {
-        if let Some(lock) = self.lock.take() {
+        // After a crash the file remains, and its inode proves that the holder has ended.
+        if let Some(lock) = self.lock.take().filter(|_| !node_threads::has_crashed()) {
             // A lock file that cannot be removed does not block other processes.
             let _ = remove_lock_file(self.disk, &self.path, lock);
         }

@@ -16,6 +16,7 @@ use crate::metadata::record::Record;
 use crate::metadata::version::MetadataVersion;
 use crate::os::clock;
 use crate::os::disk::{Disk, OpenMode, with_suffix};
+use crate::os::node_threads;
 use crate::protocol::records::batch::{Batch, Batches};
 use crate::protocol::records::control::{ControlRecord, Voter};
 use crate::protocol::records::record::Records;
@@ -25,6 +26,9 @@ const BOOTSTRAP: &str = "bootstrap.checkpoint";
 const SUFFIX: &str = ".checkpoint";
 const TEMPORARY_SUFFIX: &str = ".part";
 const DELETED_SUFFIX: &str = ".deleted";
+/// The file that marks a metadata log of `barnabas dev`. It has the name of an unfinished snapshot, so
+/// that every other node deletes it, of whatever release and also in Apache Kafka.
+pub(crate) const DEV_MARK: &str = "00000000000000000000-0000000000-barnabas-dev.checkpoint.part";
 /// The bytes to read for a snapshot's first batch, which contains the header and the voters.
 const HEADER_BYTES: usize = 64 << 10;
 /// The maximum number of records per batch, as in Kafka's RaftSnapshotWriter.
@@ -95,7 +99,8 @@ pub(crate) fn list(disk: Disk, dir: &Path) -> Result<Vec<SnapshotId>, Fault> {
 pub(crate) fn delete_temporary_files(disk: Disk, dir: &Path) -> Result<(), Fault> {
     for entry in disk.list(dir).context("list", dir)? {
         let temporary = [TEMPORARY_SUFFIX, DELETED_SUFFIX, ".tmp"];
-        if temporary.iter().any(|suffix| entry.name.ends_with(suffix)) {
+        let is_own_mark = || entry.name == DEV_MARK && node_threads::current().is_some();
+        if temporary.iter().any(|suffix| entry.name.ends_with(suffix)) && !is_own_mark() {
             let path = dir.join(&entry.name);
             disk.remove_file(&path).context("remove", &path)?;
         }

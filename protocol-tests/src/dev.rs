@@ -1,0 +1,185 @@
+//! A cluster of `barnabas dev` on free ports, and calls of its control API.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::process::{Command, ExitStatus};
+
+use nix::sys::signal::Signal;
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::Broker;
+use crate::broker::{binary, without_kafka_variables};
+use crate::process::RunningProgram;
+use crate::wait::LIMIT;
+use crate::wire::{self, Connection};
+
+/// A running `barnabas dev`. When dropped, it is killed and its temporary data removed.
+pub struct DevCluster {
+    pub process: RunningProgram,
+    /// The value of `bootstrap.servers`.
+    pub bootstrap: String,
+    /// The URL of the control API, which ends with `/test`.
+    pub url: String,
+    /// The directory for temporary files of the process.
+    pub temporary: TempDir,
+}
+
+/// A response of the control API.
+#[derive(Debug)]
+pub struct Reply {
+    pub status: u16,
+    /// `Null` if the body is no JSON.
+    pub body: Value,
+}
+
+impl DevCluster {
+    /// Starts a cluster and waits until it is ready.
+    #[track_caller]
+    pub fn start(nodes: u16) -> Self {
+        Self::start_with(nodes, &[])
+    }
+
+    /// The same with further arguments, such as `--override`.
+    #[track_caller]
+    pub fn start_with(nodes: u16, arguments: &[&str]) -> Self {
+        Self::start_command(Self::command(nodes).args(arguments))
+    }
+
+    /// The command for a cluster on free ports.
+    pub fn command(nodes: u16) -> Command {
+        let mut command = Command::new(binary());
+        without_kafka_variables(&mut command)
+            .args(["dev", "--port", "0", "--http", "127.0.0.1:0"])
+            .args(["--nodes", &nodes.to_string()]);
+        command
+    }
+
+    #[track_caller]
+    pub fn start_command(command: &mut Command) -> Self {
+        let temporary = tempfile::tempdir().expect("a temporary directory");
+        let command = command.env("TMPDIR", temporary.path());
+        let process = RunningProgram::start("barnabas dev", command);
+        let printed = |name: &str| {
+            let line = process.wait_for_line(0, |line| line.starts_with(name), LIMIT);
+            line[name.len()..].to_owned()
+        };
+        Self {
+            bootstrap: printed("BOOTSTRAP_SERVERS="),
+            url: printed("CONTROL_URL="),
+            process,
+            temporary,
+        }
+    }
+
+    /// Sends GET to a path after `/test`, and returns the body of its success.
+    #[track_caller]
+    pub fn get(&self, path: &str) -> Value {
+        self.call("GET", path, "").expect_success()
+    }
+
+    /// Sends POST with a JSON text or value, and returns the body of its success.
+    #[track_caller]
+    pub fn post(&self, path: &str, body: impl ToString) -> Value {
+        self.call("POST", path, body).expect_success()
+    }
+
+    #[track_caller]
+    pub fn delete(&self, path: &str) -> Value {
+        self.call("DELETE", path, "").expect_success()
+    }
+
+    /// Makes a call that may fail.
+    #[track_caller]
+    pub fn call(&self, method: &str, path: &str, body: impl ToString) -> Reply {
+        let (host, body) = (self.control_address(), body.to_string());
+        let request = format!(
+            "{method} /test{path} HTTP/1.1\r\nHost: {host}\r\nContent-Type: application/json\r\n\
+             Content-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        self.send(request.as_bytes())
+    }
+
+    /// Sends these bytes as a request.
+    #[track_caller]
+    pub fn send(&self, request: &[u8]) -> Reply {
+        let mut stream = TcpStream::connect(self.control_address()).expect("the port is open");
+        let timeout = stream.set_read_timeout(Some(LIMIT));
+        timeout.expect("a socket option");
+        // The server may respond before the end of a request that it refuses, and reset the connection.
+        let _ = stream.write_all(request);
+        let mut response = Vec::new();
+        let _ = stream.read_to_end(&mut response);
+        let response = String::from_utf8_lossy(&response);
+        let (head, body) = response.split_once("\r\n\r\n").expect("a response");
+        Reply {
+            status: head[9..12].parse().expect("a status"),
+            body: serde_json::from_str(body).unwrap_or_default(),
+        }
+    }
+
+    /// The address of the control API, as `host:port`.
+    pub fn control_address(&self) -> &str {
+        let address = self.url.trim_start_matches("http://");
+        address.trim_end_matches("/test")
+    }
+
+    /// The port of a node for clients. The ids begin with 1.
+    #[track_caller]
+    pub fn port(&self, id: i32) -> u16 {
+        let mut addresses = (1..).zip(self.bootstrap.split(','));
+        let (_, address) = addresses.find(|it| it.0 == id).expect("a node has the id");
+        let (_, port) = address.rsplit_once(':').expect("an address has a port");
+        port.parse().expect("a port is a number")
+    }
+
+    #[track_caller]
+    pub fn connect(&self, id: i32) -> Connection {
+        Connection::open_to_port(self.port(id))
+    }
+
+    /// The leader of partition 0 according to the node `asked`; -1 if it has none.
+    #[track_caller]
+    pub fn leader(&self, asked: i32, topic: &str) -> i32 {
+        let response = self.connect(asked).call(12, &wire::metadata(topic));
+        response.topics[0].partitions[0].leader_id.0
+    }
+
+    /// A node as the address for the clients of `tools`.
+    pub fn broker(&self, id: i32) -> Broker {
+        Broker::at_port(self.port(id))
+    }
+
+    /// Sends a signal, and waits for the end of the process.
+    #[track_caller]
+    pub fn end_with(&self, signal: Signal) -> ExitStatus {
+        self.process.signal(signal);
+        self.process.wait_for_exit(LIMIT)
+    }
+}
+
+impl Reply {
+    #[track_caller]
+    pub fn expect_success(self) -> Value {
+        assert!((200..300).contains(&self.status), "{self:?}");
+        self.body
+    }
+
+    /// Checks the status and the code of an error, and returns its message.
+    #[track_caller]
+    pub fn expect_error(&self, status: u16, code: &str) -> &str {
+        let is_expected = self.status == status && self.body["error"] == code;
+        assert!(is_expected, "not {status} {code}: {self:?}");
+        self.body["message"].as_str().expect("a message")
+    }
+}
+
+impl Drop for DevCluster {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let output = self.process.last_output();
+            eprintln!("--- last output of barnabas dev ---\n{output}\n---");
+        }
+    }
+}

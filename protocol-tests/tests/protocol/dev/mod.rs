@@ -1,0 +1,3 @@
+//! `barnabas dev` and its control API.
+
+mod nodes_stop_and_start;

@@ -1,0 +1,121 @@
+//! `barnabas dev`: runs a cluster for tests until a signal arrives.
+//!
+//! Standard output gets only the addresses, once the cluster is ready. The log goes to standard error.
+
+use std::io::Write;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use clap::Args;
+use tracing::warn;
+
+use super::settings::{self, StartArgs};
+use super::signals::StopSignals;
+use crate::config::listeners::HttpAddress;
+use crate::dev::{Cluster, ControlServer, DataLocation, NodeOptions, Ports, parse_host};
+use crate::os::disk::Disk;
+
+/// Each node has threads and files of its own.
+const NODES_MAX: i64 = 32;
+
+#[derive(Debug, Args)]
+// The image puts its defaults before the arguments of the user.
+#[command(args_override_self = true)]
+pub(super) struct DevArgs {
+    /// The number of brokers, which get the ids 1, 2 and so on.
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=NODES_MAX))]
+    nodes: u16,
+    /// The port of the first broker; the others follow. With 0, each gets a free port.
+    #[arg(long, value_name = "FIRST", default_value_t = 9092)]
+    port: u16,
+    /// The address on which the brokers listen; 0.0.0.0 for all interfaces.
+    #[arg(long, default_value = "127.0.0.1", value_parser = parse_host)]
+    host: String,
+    /// The host that clients get as that of the brokers.
+    #[arg(long, value_name = "HOST", value_parser = parse_host)]
+    advertised_host: Option<String>,
+    /// The address of the control API, which has no login. Port 0 is a free port, and :9404 stands for
+    /// all interfaces.
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9404")]
+    http: HttpAddress,
+    /// A name with dots by which the control API is reached; can be repeated.
+    #[arg(long, value_name = "NAME", value_parser = parse_host)]
+    allow_host: Vec<String>,
+    /// A YAML file with the topics, users, ACLs and quotas that the start and each reset create.
+    #[arg(long, value_name = "FILE")]
+    resources: Option<String>,
+    /// Keep the data in this directory. Otherwise it is temporary, and removed at the exit.
+    #[arg(long, value_name = "DIRECTORY")]
+    data_dir: Option<PathBuf>,
+    /// Write the addresses to this file too, once the cluster is ready.
+    #[arg(long, value_name = "FILE")]
+    address_file: Option<PathBuf>,
+    #[command(flatten)]
+    options: StartArgs,
+}
+
+pub(super) async fn run(mut args: DevArgs) -> Result<(), String> {
+    let signals = StopSignals::install();
+    let mut signals = signals.map_err(|why| format!("cannot install signal handlers: {why}"))?;
+    let names = args.allow_host.iter().chain(&args.advertised_host);
+    let control = ControlServer::bind(&args.http, names.cloned().collect()).await;
+    let control =
+        control.map_err(|why| format!("the control API cannot listen on {}: {why}", args.http))?;
+    let cluster = open_cluster(&mut args).await?;
+    let result = tokio::select! {
+        biased;
+        () = signals.received() => Ok(()),
+        failed = serve(&args, control, &cluster) => failed,
+    };
+    cluster.close().await;
+    if let Some(file) = &args.address_file {
+        // The file is missing if the cluster has never been ready.
+        let _ = Disk.remove_file(file);
+    }
+    result
+}
+
+async fn open_cluster(args: &mut DevArgs) -> Result<Arc<Cluster>, String> {
+    if let Some(file) = args.resources.take() {
+        let option = ("declared.resources.file".to_owned(), file);
+        args.options.overrides.push(option);
+    }
+    let ports = Ports::reserve(args.nodes, &args.host, args.port).await?;
+    let location = DataLocation::new(args.data_dir.as_deref())?;
+    let options = NodeOptions {
+        ports: &ports,
+        location: &location,
+    };
+    let first = settings::load_completed_config(&args.options, |all| options.complete(all))?;
+    let configs = options.configs(&first)?;
+    let opened = Cluster::open(ports, location, configs, args.advertised_host.take());
+    opened.map_err(|fault| fault.to_string())
+}
+
+/// Returns only after a failure.
+async fn serve(
+    args: &DevArgs,
+    control: ControlServer,
+    cluster: &Arc<Cluster>,
+) -> Result<(), String> {
+    cluster.start().await.map_err(|fault| fault.to_string())?;
+    if control.is_public() {
+        warn!(
+            "the control API listens on {} without a login: every client of that port can delete \
+             all data",
+            args.http
+        );
+    }
+    let (servers, url) = (cluster.bootstrap_servers(), control.url());
+    let server = control.serve(cluster.clone());
+    let _server = server.map_err(|why| format!("the control API cannot listen: {why}"))?;
+    let addresses = format!("BOOTSTRAP_SERVERS={servers}\nCONTROL_URL={url}\n");
+    if let Some(file) = &args.address_file {
+        let written = Disk.replace_without_sync(file, addresses.as_bytes());
+        written.map_err(|why| format!("{}: {why}", file.display()))?;
+    }
+    // Writing fails if the reader has closed the pipe.
+    let _ = std::io::stdout().write_all(addresses.as_bytes());
+    std::future::pending().await
+}

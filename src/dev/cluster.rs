@@ -1,0 +1,334 @@
+//! The nodes of `barnabas dev`: their starts, their stops and the reset.
+//!
+//! One change runs at a time, and to its end even if its caller goes away. It returns when every
+//! running broker has applied its effect.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{join_all, try_join_all};
+use parking_lot::Mutex;
+use serde::Deserialize;
+use thiserror::Error;
+use tokio::sync::oneshot;
+use tracing::info;
+
+use super::data_dir::{self, DataDir, DataLocation};
+use super::node::{DevNode, NodeState, NotRunning};
+use super::options::CLIENT_LISTENER;
+use super::ports::Ports;
+use crate::api::state::advertised::{AdvertisedAddresses, HostAndPorts};
+use crate::base::{NodeId, ProducerId};
+use crate::config::BrokerConfig;
+use crate::config::listeners::HttpAddress;
+use crate::controller::requests::BrokerExited;
+use crate::metadata::image::MetadataImage;
+use crate::os::clock;
+use crate::os::tasks::Tasks;
+use crate::server::node::DevParts;
+
+/// The longest time for which one change keeps others waiting.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The number of producer ids between two resets. A producer that outlasts a reset keeps its id, and
+/// must not be taken for a new one.
+const PRODUCER_IDS_PER_RESET: i64 = 1 << 31;
+
+/// Why a change of the cluster has failed.
+#[derive(Debug, Error)]
+pub(crate) enum Fault {
+    #[error(transparent)]
+    Data(#[from] data_dir::Fault),
+    #[error("node {node} cannot start: {cause}")]
+    Start { node: NodeId, cause: String },
+    #[error(transparent)]
+    NotRunning(#[from] NotRunning),
+    #[error("the change was not complete after {} s", CHANGE_TIMEOUT.as_secs())]
+    TimedOut,
+    #[error("the process is stopping")]
+    Stopping,
+}
+
+/// How a node ceases to serve.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum StopMode {
+    #[default]
+    Orderly,
+    Crash,
+    Freeze,
+}
+
+/// The cluster, and all that the control API changes.
+pub(crate) struct Cluster {
+    pub(super) ports: Ports,
+    pub(super) advertised: Arc<AdvertisedAddresses>,
+    configs: BTreeMap<NodeId, BrokerConfig>,
+    data: Arc<DataDir>,
+    /// The last start of each node.
+    nodes: Mutex<BTreeMap<NodeId, Arc<DevNode>>>,
+    /// Locked during a change.
+    turn: tokio::sync::Mutex<()>,
+    changes: Tasks,
+}
+
+impl Cluster {
+    /// Opens the data, but starts no node. [`Self::close`] must follow.
+    pub(crate) fn open(
+        ports: Ports,
+        location: DataLocation,
+        mut configs: BTreeMap<NodeId, BrokerConfig>,
+        advertised_host: Option<String>,
+    ) -> Result<Arc<Self>, Fault> {
+        let given_id = configs.values().find_map(BrokerConfig::given_cluster_id);
+        let ids = configs.keys().copied().collect();
+        let data = DataDir::open(location, ids, ports.brokers.len(), given_id)?;
+        for config in configs.values_mut() {
+            config.cluster_id_variable = Some(data.cluster_id());
+        }
+        let addresses = HostAndPorts {
+            host: advertised_host.or_else(|| ports.specific_host().map(str::to_owned)),
+            ports: ports.of_clients(),
+        };
+        Ok(Arc::new(Self {
+            advertised: Arc::new(AdvertisedAddresses::new(CLIENT_LISTENER, addresses)),
+            ports,
+            configs,
+            data: Arc::new(data),
+            nodes: Mutex::default(),
+            turn: tokio::sync::Mutex::default(),
+            changes: Tasks::new(),
+        }))
+    }
+
+    /// What each start of a node gets beyond its options.
+    fn dev_parts(&self) -> DevParts {
+        DevParts {
+            first_producer_id: ProducerId(i64::from(self.data.resets()) * PRODUCER_IDS_PER_RESET),
+            advertised: self.advertised.clone(),
+        }
+    }
+
+    pub(super) fn id(&self) -> String {
+        self.data.cluster_id()
+    }
+
+    /// The address of each broker for clients.
+    pub(super) fn addresses(&self) -> BTreeMap<NodeId, String> {
+        let HostAndPorts { host, ports } = self.advertised.current();
+        let host = host.unwrap_or_else(|| "localhost".to_owned());
+        let address = |(id, port)| {
+            let host = host.clone();
+            (id, HttpAddress { host, port }.to_string())
+        };
+        ports.into_iter().map(address).collect()
+    }
+
+    /// The value of `bootstrap.servers` for clients.
+    pub(crate) fn bootstrap_servers(&self) -> String {
+        Vec::from_iter(self.addresses().into_values()).join(",")
+    }
+
+    /// The last start of each broker, by id.
+    pub(super) fn brokers(&self) -> Vec<Arc<DevNode>> {
+        let nodes = self.nodes.lock();
+        let ids = self.ports.brokers.keys();
+        ids.filter_map(|id| nodes.get(id).cloned()).collect()
+    }
+
+    pub(super) fn running_brokers(&self) -> Vec<Arc<DevNode>> {
+        let mut brokers = self.brokers();
+        brokers.retain(|node| node.is_running());
+        brokers
+    }
+
+    /// The node of the controller, which is the first one.
+    pub(super) fn controller(&self) -> Result<Arc<DevNode>, NotRunning> {
+        let first = self.configs.keys().next();
+        self.node(*first.expect("a cluster has a node"))
+    }
+
+    /// The last start of a node.
+    pub(super) fn node(&self, id: NodeId) -> Result<Arc<DevNode>, NotRunning> {
+        self.nodes.lock().get(&id).cloned().ok_or(NotRunning(id))
+    }
+
+    /// Runs a change of the cluster after those that were requested earlier.
+    pub(super) async fn change<T, E, F>(
+        self: &Arc<Self>,
+        change: impl FnOnce(Arc<Self>) -> F + Send + 'static,
+    ) -> Result<T, E>
+    where
+        F: Future<Output = Result<T, E>> + Send,
+        T: Send + 'static,
+        E: From<Fault> + Send + 'static,
+    {
+        let (this, (done, result)) = (self.clone(), oneshot::channel());
+        self.changes.spawn_until_stopped("change", async move {
+            let _turn = this.turn.lock().await;
+            let result = tokio::select! {
+                biased;
+                result = change(this.clone()) => result,
+                () = clock::sleep(CHANGE_TIMEOUT) => Err(Fault::TimedOut.into()),
+            };
+            // The caller may have gone away.
+            let _ = done.send(result);
+        });
+        result.await.unwrap_or_else(|_| Err(Fault::Stopping.into()))
+    }
+
+    /// Starts all nodes, and returns when each broker serves clients and has seen the others.
+    pub(crate) async fn start(&self) -> Result<(), Fault> {
+        // A broker that finds the port of the controller closed would wait before its next attempt.
+        let mut ids = self.configs.keys().copied();
+        try_join_all(ids.next().map(|controller| self.launch(controller))).await?;
+        try_join_all(ids.map(|id| self.launch(id))).await?;
+        self.wait_until_applied().await;
+        Ok(())
+    }
+
+    /// Replaces the cluster by an empty one with the same id and ports.
+    pub(super) async fn reset(&self) -> Result<(), Fault> {
+        self.data.check_marks()?;
+        info!("resetting the cluster");
+        self.crash_all().await;
+        self.data.reset().await?;
+        let started = self.start().await;
+        if started.is_err() {
+            self.crash_all().await;
+        }
+        started
+    }
+
+    /// Starts or thaws a broker, and waits until it is in sync with the running leaders.
+    pub(super) async fn start_node(&self, id: NodeId) -> Result<(), Fault> {
+        let controller = self.controller()?;
+        if controller.id != id && !controller.is_running() {
+            // After a failed reset.
+            self.launch(controller.id).await?;
+        }
+        match self.node(id).ok().filter(|node| !node.state().has_ended()) {
+            Some(node) if matches!(node.state(), NodeState::Running | NodeState::Frozen) => {
+                node.thaw();
+            }
+            Some(_) | None => self.launch(id).await?,
+        }
+        let running: Vec<_> = self.running_brokers().iter().map(|it| it.id).collect();
+        let in_sync = self.wait_for_metadata(|image| is_in_sync(image, id, &running));
+        self.node(id)?.while_running(in_sync).await?;
+        Ok(())
+    }
+
+    /// Stops a broker. Except for a frozen one, its partitions then have their new leaders.
+    pub(super) async fn stop_node(&self, id: NodeId, mode: StopMode) -> Result<(), Fault> {
+        let node = self.node(id)?;
+        info!(node = id.0, ?mode, "a test stops a node");
+        match mode {
+            StopMode::Orderly => node.stop().await,
+            StopMode::Crash => node.crash().await,
+            StopMode::Freeze if matches!(node.state(), NodeState::Running | NodeState::Frozen) => {
+                node.freeze().await;
+                return Ok(());
+            }
+            StopMode::Freeze => return Err(NotRunning(id).into()),
+        }
+        self.report_exit(id).await;
+        self.wait_for_metadata(|image| !is_alive(image, id)).await;
+        Ok(())
+    }
+
+    /// Ends all nodes, and removes temporary data.
+    pub(crate) async fn close(&self) {
+        self.changes.stop_and_wait().await;
+        if !self.data.is_temporary() {
+            self.brokers().iter().for_each(|node| node.thaw());
+            join_all(self.brokers().iter().map(|node| node.stop())).await;
+            if let Ok(controller) = self.controller() {
+                controller.stop().await;
+            }
+        }
+        self.crash_all().await;
+        self.data.close().await;
+    }
+
+    /// Waits until all running brokers have applied what the controller has committed so far.
+    pub(super) async fn wait_until_applied(&self) {
+        self.wait_for_metadata(|_| true).await;
+    }
+
+    /// Waits until the metadata of the controller fulfils a condition, and all running brokers have
+    /// applied it. A node that ceases to run is not waited for.
+    pub(super) async fn wait_for_metadata(&self, condition: impl Fn(&MetadataImage) -> bool) {
+        let committed = async {
+            let controller = self.controller().ok()?;
+            let mut metadata = controller.metadata().ok()?;
+            let found = metadata.wait_for(|it| condition(&it.image));
+            Some(controller.while_running(found).await.ok()?.ok()?.end_offset)
+        };
+        let Some(end_offset) = committed.await else {
+            return;
+        };
+        for broker in self.running_brokers() {
+            if let Ok(mut metadata) = broker.metadata() {
+                let applied = metadata.wait_for(|it| it.end_offset >= end_offset);
+                drop(broker.while_running(applied).await);
+            }
+        }
+    }
+
+    /// Starts a node on its directory, and waits until it serves clients.
+    async fn launch(&self, id: NodeId) -> Result<(), Fault> {
+        if let Ok(earlier) = self.node(id) {
+            earlier.crash().await;
+        }
+        self.data.check_marks()?;
+        let failed = |cause| Fault::Start { node: id, cause };
+        let config = self.configs[&id].clone();
+        let launched = DevNode::launch(config, self.dev_parts(), self.ports.brokers.len());
+        let (node, failure) = launched.map_err(|error| failed(error.to_string()))?;
+        self.nodes.lock().insert(id, node.clone());
+        let cause = match failure.await {
+            Err(_) if node.is_running() => return Ok(()),
+            Err(_) => "the log has the cause".to_owned(),
+            Ok(cause) => cause,
+        };
+        node.crash().await;
+        Err(failed(cause))
+    }
+
+    /// All nodes are frozen first, so that none reports the end of another.
+    async fn crash_all(&self) {
+        let nodes: Vec<_> = self.nodes.lock().values().cloned().collect();
+        join_all(nodes.iter().map(|node| node.freeze())).await;
+        join_all(nodes.iter().map(|node| node.crash())).await;
+    }
+
+    /// Makes the controller fence a broker at once. Its own proof of an exit needs a connection that
+    /// it may not have opened yet.
+    async fn report_exit(&self, id: NodeId) -> Option<()> {
+        let controller = self.controller().ok()?;
+        let image = controller.metadata().ok()?.borrow().image.clone();
+        let epoch = |id| image.brokers.registration(id).map(|it| it.epoch);
+        let running = self.running_brokers();
+        let exited = BrokerExited {
+            broker_id: id,
+            broker_epoch: epoch(id)?,
+            responding: running.iter().filter_map(|node| epoch(node.id)).collect(),
+        };
+        // After a failure, the end of the broker's session has the same effect.
+        let sent =
+            controller.run(async |view| view.controller.get()?.active.send(exited).await.ok());
+        sent.await.ok()?
+    }
+}
+
+fn is_alive(image: &MetadataImage, id: NodeId) -> bool {
+    image.alive_brokers().any(|broker| broker.id == id)
+}
+
+/// Whether a broker is unfenced, and in the ISR of all its partitions that one of `leaders` leads.
+fn is_in_sync(image: &MetadataImage, id: NodeId, leaders: &[NodeId]) -> bool {
+    let partitions = image.topics.iter().flat_map(|it| it.partitions.values());
+    let mut followed = partitions.filter(|it| it.replicas.contains(&id));
+    is_alive(image, id) && followed.all(|it| it.isr.contains(&id) || !leaders.contains(&it.leader))
+}

@@ -1,0 +1,20 @@
+//! The control API: JSON over HTTP under `/test`, as `docs/control-api.json` describes it.
+//!
+//! - `server`: the port, and the table of all routes.
+//! - `guard`: refuses the requests of web pages.
+//! - `route`: a row of that table.
+//! - `json`: the bodies of requests and responses.
+//! - `error`: the errors of all routes.
+//! - `nodes`: lists, stops and starts nodes, and sets their addresses.
+//! - `reset`: returns to the declared resources.
+
+mod error;
+mod guard;
+mod json;
+mod nodes;
+mod reset;
+mod route;
+mod server;
+
+pub(crate) use self::guard::parse_host;
+pub(crate) use self::server::ControlServer;

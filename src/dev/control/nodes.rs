@@ -1,0 +1,134 @@
+//! `/nodes` lists, stops and starts the brokers. `/advertised` sets the addresses that clients get.
+
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::http::Method;
+use serde::{Deserialize, Serialize};
+
+use super::error::ApiError;
+use super::guard::parse_host;
+use super::json::{Empty, Json};
+use super::route::{Id, Route};
+use crate::base::NodeId;
+use crate::dev::cluster::{Cluster, StopMode};
+use crate::dev::node::NodeState;
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::new(Method::GET, "/nodes", list),
+        Route::new(Method::POST, "/nodes/{id}/stop", stop),
+        Route::new(Method::POST, "/nodes/{id}/start", start),
+        Route::new(Method::POST, "/advertised", advertise),
+    ]
+}
+
+/// The response of all these routes.
+#[derive(Serialize)]
+pub(super) struct Nodes {
+    cluster_id: String,
+    bootstrap_servers: String,
+    nodes: Vec<Node>,
+}
+
+#[derive(Serialize)]
+struct Node {
+    id: i32,
+    state: NodeState,
+    /// The address that clients get.
+    address: String,
+    /// The port on which the node listens.
+    port: u16,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Stop {
+    #[serde(default)]
+    mode: StopMode,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Advertised {
+    host: Option<String>,
+    ports: Option<Vec<NonZeroU16>>,
+}
+
+pub(super) fn describe(cluster: &Cluster) -> Json<Nodes> {
+    let ports = cluster.ports.of_clients();
+    let node = |(id, address): (NodeId, String)| Node {
+        id: id.0,
+        state: cluster.node(id).map_or(NodeState::Stopped, |it| it.state()),
+        address,
+        port: ports[&id],
+    };
+    Json(Nodes {
+        cluster_id: cluster.id(),
+        bootstrap_servers: cluster.bootstrap_servers(),
+        nodes: cluster.addresses().into_iter().map(node).collect(),
+    })
+}
+
+/// Checks that a number is the id of a broker.
+pub(super) fn broker_id(cluster: &Cluster, id: i32) -> Result<NodeId, ApiError> {
+    let brokers = &cluster.ports.brokers;
+    match brokers.contains_key(&NodeId(id)) {
+        true => Ok(NodeId(id)),
+        false => Err(ApiError::not_found(format_args!(
+            "there is no node {id}; the ids are from 1 to {}",
+            brokers.len()
+        ))),
+    }
+}
+
+async fn list(State(cluster): State<Arc<Cluster>>) -> Json<Nodes> {
+    describe(&cluster)
+}
+
+async fn stop(
+    State(cluster): State<Arc<Cluster>>,
+    Id(id): Id<i32>,
+    Json(Stop { mode }): Json<Stop>,
+) -> Result<Json<Nodes>, ApiError> {
+    let id = broker_id(&cluster, id)?;
+    let stopped = cluster.change(move |cluster| async move {
+        cluster.stop_node(id, mode).await?;
+        Ok(describe(&cluster))
+    });
+    stopped.await
+}
+
+async fn start(
+    State(cluster): State<Arc<Cluster>>,
+    Id(id): Id<i32>,
+    _: Json<Empty>,
+) -> Result<Json<Nodes>, ApiError> {
+    let id = broker_id(&cluster, id)?;
+    let started = cluster.change(move |cluster| async move {
+        cluster.start_node(id).await?;
+        Ok(describe(&cluster))
+    });
+    started.await
+}
+
+async fn advertise(
+    State(cluster): State<Arc<Cluster>>,
+    Json(Advertised { host, ports }): Json<Advertised>,
+) -> Result<Json<Nodes>, ApiError> {
+    let host = host.as_deref().map(parse_host).transpose();
+    let host = host.map_err(|why| ApiError::invalid(format_args!("host: {why}")))?;
+    let brokers = cluster.ports.brokers.len();
+    if ports.as_ref().is_some_and(|ports| ports.len() != brokers) {
+        let message = format!("ports must have one port for each of the {brokers} nodes");
+        return Err(ApiError::invalid(message));
+    }
+    cluster.advertised.update(|addresses| {
+        addresses.host = host.or_else(|| addresses.host.take());
+        for (port, given) in addresses.ports.values_mut().zip(ports.iter().flatten()) {
+            *port = given.get();
+        }
+    });
+    Ok(describe(&cluster))
+}

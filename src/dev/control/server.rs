@@ -1,0 +1,125 @@
+//! The port of the control API, and the table of its routes.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::Request;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{Method, StatusCode};
+use axum::middleware::{from_fn_with_state, map_request};
+
+use super::error::ApiError;
+use super::route::Route;
+use super::{guard, nodes, reset};
+use crate::config::listeners::HttpAddress;
+use crate::dev::cluster::Cluster;
+use crate::http::HttpServer;
+use crate::os::net::BoundSocket;
+
+const PREFIX: &str = "/test";
+const OPENAPI: &str = include_str!("../../../docs/control-api.json");
+
+/// All routes.
+fn routes() -> Vec<Route> {
+    let document = async || ([(CONTENT_TYPE, "application/json")], OPENAPI);
+    let mut routes = vec![Route::new(Method::GET, "/openapi.json", document)];
+    routes.extend(nodes::routes());
+    routes.extend(reset::routes());
+    routes
+}
+
+/// The port of the control API. It is closed until the cluster is ready.
+pub(crate) struct ControlServer {
+    socket: BoundSocket,
+    address: SocketAddr,
+    own_names: Vec<String>,
+}
+
+impl ControlServer {
+    /// Takes the port. Requests may have one of `own_names` as their host.
+    pub(crate) async fn bind(given: &HttpAddress, mut own_names: Vec<String>) -> io::Result<Self> {
+        let socket = HttpServer::bind(given).await?;
+        own_names.push(given.host.clone());
+        Ok(Self {
+            address: socket.local_addr()?,
+            socket,
+            own_names,
+        })
+    }
+
+    /// Whether other machines may reach the port.
+    pub(crate) fn is_public(&self) -> bool {
+        !self.address.ip().is_loopback()
+    }
+
+    /// The URL to which the paths of the routes are appended.
+    pub(crate) fn url(&self) -> String {
+        match self.address.ip().is_unspecified() {
+            true => format!("http://localhost:{}{PREFIX}", self.address.port()),
+            false => format!("http://{}{PREFIX}", self.address),
+        }
+    }
+
+    pub(crate) fn serve(self, cluster: Arc<Cluster>) -> io::Result<HttpServer> {
+        let mut router = Router::new();
+        for route in routes() {
+            let handler = match route.has_query {
+                true => route.handler,
+                false => route.handler.route_layer(map_request(refuse_query)),
+            };
+            router = router.route(&format!("{PREFIX}{}", route.path), handler);
+        }
+        let names = guard::OwnNames::from(self.own_names);
+        let router = router
+            .fallback(async || ApiError::not_found("/test/openapi.json lists the paths"))
+            .method_not_allowed_fallback(async || {
+                let message = "/test/openapi.json lists the methods of each path";
+                ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "wrong_method", message)
+            })
+            .layer(from_fn_with_state(names, guard::guard));
+        HttpServer::serve(self.socket, router.with_state(cluster))
+    }
+}
+
+async fn refuse_query(request: Request) -> Result<Request, ApiError> {
+    match request.uri().query() {
+        None | Some("") => Ok(request),
+        Some(_) => Err(ApiError::invalid("this path takes no query")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use serde_json::Value;
+
+    use super::*;
+
+    #[test]
+    fn the_openapi_document_has_exactly_the_routes() {
+        let document: Value = serde_json::from_str(OPENAPI).unwrap();
+        let mut described = BTreeSet::new();
+        for (path, item) in document["paths"].as_object().unwrap() {
+            let operations = item.as_object().unwrap().iter();
+            for (method, operation) in operations.filter(|(key, _)| *key != "parameters") {
+                let mut parameters = operation["parameters"].as_array().into_iter().flatten();
+                let has_query = parameters.any(|it| it["in"] == "query");
+                described.insert((path.clone(), method.to_uppercase(), has_query));
+            }
+        }
+        let row = |it: Route| (it.path.to_owned(), it.method.to_string(), it.has_query);
+        assert_eq!(described, routes().into_iter().map(row).collect());
+    }
+
+    #[test]
+    fn every_reference_of_the_openapi_document_has_a_target() {
+        let document: Value = serde_json::from_str(OPENAPI).unwrap();
+        for rest in OPENAPI.split("\"#").skip(1) {
+            let pointer = rest.split('"').next().unwrap();
+            assert!(document.pointer(pointer).is_some(), "{pointer}");
+        }
+    }
+}

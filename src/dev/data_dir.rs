@@ -1,0 +1,299 @@
+//! The data of the cluster, and the proof that no normal node has used it.
+//!
+//! ```text
+//! dev.json           the cluster id, the number of nodes, and the number of resets
+//! cluster/node1/     the log directory of a node
+//! new/, deleted-7/   the next and an earlier `cluster`
+//! ```
+//!
+//! The directory of each node gets a mark when it is created. Every normal node deletes the mark at its
+//! start, and so do earlier releases and Apache Kafka. A directory without it is neither reset nor
+//! opened, since a step of the clock would delete its records too.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+use tokio::sync::{Semaphore, oneshot};
+use tracing::warn;
+
+use crate::base::NodeId;
+use crate::log::layout::META_PROPERTIES;
+use crate::os::disk::{self, Disk, FileLock};
+use crate::os::{random, tasks};
+use crate::quorum::{DEV_MARK, PARTITION_DIR};
+
+const STATE_FILE: &str = "dev.json";
+const LOCK_FILE: &str = "dev.lock";
+const CLUSTER_DIR: &str = "cluster";
+const NEW_DIR: &str = "new";
+const DELETED_PREFIX: &str = "deleted-";
+/// The number of earlier clusters whose deletion may be under way. Another reset waits.
+const DELETIONS_MAX: u32 = 2;
+
+/// Why the data cannot be opened or reset.
+#[derive(Debug, Error)]
+pub(crate) enum Fault {
+    #[error(
+        "{} was not written by `barnabas dev` alone, so it is neither opened nor reset; choose an \
+         empty directory",
+        .0.display()
+    )]
+    Foreign(PathBuf),
+    #[error("{} is in use by another process", .0.display())]
+    Locked(PathBuf),
+    #[error("{} has a cluster with {stored}, and not {given}", .dir.display())]
+    OtherCluster {
+        dir: PathBuf,
+        stored: String,
+        given: String,
+    },
+    #[error("{}: {source}", .path.display())]
+    Io { path: PathBuf, source: io::Error },
+}
+
+/// Where the data is, before anything is written.
+#[derive(Clone)]
+pub(crate) struct DataLocation {
+    root: PathBuf,
+    is_temporary: bool,
+}
+
+/// The open and locked data of a cluster.
+pub(super) struct DataDir {
+    location: DataLocation,
+    nodes: Vec<NodeId>,
+    stored: Mutex<Stored>,
+    deletions: Arc<Semaphore>,
+    _lock: FileLock,
+}
+
+/// The content of [`STATE_FILE`].
+#[derive(Clone, Deserialize, Serialize)]
+struct Stored {
+    cluster_id: String,
+    brokers: usize,
+    resets: u32,
+}
+
+impl DataLocation {
+    /// The given directory, or else a new name in the directory for temporary files.
+    pub(crate) fn new(given: Option<&Path>) -> Result<Self, String> {
+        let temporary = || {
+            let name = format!("barnabas-dev-{}", random::random_uuid());
+            std::env::temp_dir().join(name)
+        };
+        let root = Disk.absolute(&given.map_or_else(temporary, Path::to_owned));
+        // The option `log.dirs` is a list in a text.
+        if root.to_str().is_none_or(|text| text.contains(',')) {
+            let root = root.display();
+            return Err(format!("the path {root} must be UTF-8 without a comma"));
+        }
+        let is_temporary = given.is_none();
+        Ok(Self { root, is_temporary })
+    }
+
+    pub(super) fn of_node(&self, id: NodeId) -> PathBuf {
+        self.root.join(CLUSTER_DIR).join(node_name(id))
+    }
+
+    /// Creates the root, or checks that it is empty or has the data of an earlier `barnabas dev`.
+    fn claim(&self) -> Result<FileLock, Fault> {
+        let root = &self.root;
+        if self.is_temporary {
+            // The crash of a node leaves the page cache intact, and no process reads the data later.
+            disk::skip_all_syncs();
+            at(root, Disk.create_private_dir(root))?;
+        }
+        at(root, Disk.create_dir_all(root))?;
+        let names = list(root)?;
+        let has = |name: &str| names.iter().any(|it| it == name);
+        let is_empty = names.iter().all(|it| it == "lost+found");
+        if has(META_PROPERTIES) || !(is_empty || has(LOCK_FILE)) {
+            return Err(Fault::Foreign(root.clone()));
+        }
+        match Disk.lock(&root.join(LOCK_FILE)) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                Err(Fault::Locked(root.clone()))
+            }
+            locked => at(root, locked),
+        }
+    }
+}
+
+impl DataDir {
+    /// Opens the data, and creates what is missing. Without `cluster_id`, a new cluster gets a random one.
+    pub(super) fn open(
+        location: DataLocation,
+        nodes: Vec<NodeId>,
+        brokers: usize,
+        cluster_id: Option<&str>,
+    ) -> Result<Self, Fault> {
+        let lock = location.claim()?;
+        let root = location.root.clone();
+        let stored = read_state(&root)?.unwrap_or_else(|| Stored {
+            cluster_id: cluster_id.map_or_else(|| random::random_uuid().to_string(), Into::into),
+            brokers,
+            resets: 0,
+        });
+        let other = |stored, given| {
+            let dir = root.clone();
+            Err(Fault::OtherCluster { dir, stored, given })
+        };
+        if stored.brokers != brokers {
+            return other(format!("--nodes {}", stored.brokers), brokers.to_string());
+        }
+        if let Some(given) = cluster_id.filter(|id| *id != stored.cluster_id) {
+            return other(format!("the id {}", stored.cluster_id), given.to_owned());
+        }
+        let data = Self {
+            location,
+            nodes,
+            stored: Mutex::new(stored.clone()),
+            deletions: Arc::new(Semaphore::new(DELETIONS_MAX as usize)),
+            _lock: lock,
+        };
+        data.check_marks()?;
+        write_state(&root, &stored)?;
+        let is_earlier = |name: &&String| {
+            let number = name.strip_prefix(DELETED_PREFIX);
+            number.is_some_and(|it| it.parse::<u32>().is_ok())
+        };
+        for name in list(&root)?.iter().filter(is_earlier) {
+            remove(&root.join(name));
+        }
+        if !Disk.exists(&root.join(CLUSTER_DIR)) {
+            data.create_cluster()?;
+        }
+        Ok(data)
+    }
+
+    pub(super) fn cluster_id(&self) -> String {
+        self.stored.lock().cluster_id.clone()
+    }
+
+    /// The number of resets, including those of earlier processes.
+    pub(super) fn resets(&self) -> u32 {
+        self.stored.lock().resets
+    }
+
+    /// Fails if a normal node has used a directory of the cluster, or has added one.
+    pub(super) fn check_marks(&self) -> Result<(), Fault> {
+        let cluster = self.location.root.join(CLUSTER_DIR);
+        if !Disk.exists(&cluster) {
+            return Ok(());
+        }
+        for entry in at(&cluster, Disk.list(&cluster))? {
+            let path = cluster.join(&entry.name);
+            let is_marked = Disk.exists(&path.join(PARTITION_DIR).join(DEV_MARK));
+            if (entry.is_dir || entry.name == META_PROPERTIES) && !is_marked {
+                return Err(Fault::Foreign(path));
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces the directories of all nodes, which must have ended. The old ones are deleted later.
+    pub(super) async fn reset(self: &Arc<Self>) -> Result<(), Fault> {
+        let permit = self.deletions.clone().acquire_owned().await;
+        let (this, (done, replaced)) = (self.clone(), oneshot::channel());
+        tasks::spawn_blocking(move || {
+            let _permit = permit;
+            let resets = this.resets().saturating_add(1);
+            let earlier = this.location.root.join(format!("{DELETED_PREFIX}{resets}"));
+            // The receiver is gone if the process ends.
+            let _ = done.send(this.replace_cluster(resets, &earlier));
+            remove(&earlier);
+        });
+        let replaced = replaced.await.map_err(io::Error::other);
+        at(&self.location.root, replaced)?
+    }
+
+    /// Waits for the deletions, and removes temporary data. All nodes must have ended.
+    pub(super) async fn close(&self) {
+        let _all = self.deletions.acquire_many(DELETIONS_MAX).await;
+        if self.is_temporary() {
+            remove(&self.location.root);
+        }
+    }
+
+    pub(super) fn is_temporary(&self) -> bool {
+        self.location.is_temporary
+    }
+
+    /// The number of resets is stored first, because the producer ids of a cluster follow from it.
+    fn replace_cluster(&self, resets: u32, earlier: &Path) -> Result<(), Fault> {
+        self.check_marks()?;
+        let root = &self.location.root;
+        let stored = Stored {
+            resets,
+            ..self.stored.lock().clone()
+        };
+        write_state(root, &stored)?;
+        *self.stored.lock() = stored;
+        let cluster = root.join(CLUSTER_DIR);
+        if Disk.exists(&cluster) {
+            at(&cluster, Disk.rename(&cluster, earlier))?;
+        }
+        self.create_cluster()
+    }
+
+    /// The directories appear together with their marks, or not at all.
+    fn create_cluster(&self) -> Result<(), Fault> {
+        let root = &self.location.root;
+        let new = root.join(NEW_DIR);
+        remove(&new);
+        for id in &self.nodes {
+            let log = new.join(node_name(*id)).join(PARTITION_DIR);
+            at(&log, Disk.create_dir_all(&log))?;
+            at(&log, Disk.write_atomically(&log.join(DEV_MARK), b""))?;
+        }
+        at(&new, Disk.sync_dir(&new))?;
+        at(&new, Disk.rename(&new, &root.join(CLUSTER_DIR)))?;
+        at(root, Disk.sync_dir(root))
+    }
+}
+
+/// With a hyphen before the number, a broker would take the directory for a partition.
+fn node_name(id: NodeId) -> String {
+    format!("node{id}")
+}
+
+fn read_state(root: &Path) -> Result<Option<Stored>, Fault> {
+    let path = root.join(STATE_FILE);
+    if !Disk.exists(&path) {
+        return Ok(None);
+    }
+    let parsed = serde_json::from_slice(&at(&path, Disk.read_small(&path, 4096))?);
+    at(&path, parsed.map_err(io::Error::other))
+}
+
+fn write_state(root: &Path, stored: &Stored) -> Result<(), Fault> {
+    let path = root.join(STATE_FILE);
+    let text = at(&path, serde_json::to_vec(stored).map_err(io::Error::other))?;
+    at(&path, Disk.write_atomically(&path, &text))
+}
+
+fn list(dir: &Path) -> Result<Vec<String>, Fault> {
+    let entries = at(dir, Disk.list(dir))?;
+    Ok(entries.into_iter().map(|entry| entry.name).collect())
+}
+
+fn remove(dir: &Path) {
+    match Disk.remove_dir_all(dir) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            warn!(dir = %dir.display(), %error, "a directory cannot be deleted");
+        }
+        Ok(()) | Err(_) => {}
+    }
+}
+
+fn at<T>(path: &Path, result: io::Result<T>) -> Result<T, Fault> {
+    result.map_err(|source| Fault::Io {
+        path: path.to_owned(),
+        source,
+    })
+}

@@ -1,0 +1,206 @@
+//! The options of each node: defaults that suit tests, then those of the user, then those that make
+//! the nodes a cluster.
+//!
+//! A single node is broker and controller. Several brokers get a controller of their own, which no
+//! test stops: any number of them can then fail, and a failover waits for no election.
+
+use std::collections::BTreeMap;
+
+use super::data_dir::DataLocation;
+use super::ports::Ports;
+use crate::base::NodeId;
+use crate::config::BrokerConfig;
+use crate::config::listeners::HttpAddress;
+use crate::config::origin::{Origin, Setting};
+
+/// The listener for clients. The nodes use others among each other.
+pub(super) const CLIENT_LISTENER: &str = "CLIENT";
+
+const FIRST_BROKER: NodeId = NodeId(1);
+const SEPARATE_CONTROLLER: NodeId = NodeId(0);
+
+/// The options that the user cannot set, with what takes their place.
+const FIXED_OPTIONS: [(&[&str], &str); 4] = [
+    (
+        &[
+            "node.id",
+            "broker.id",
+            "process.roles",
+            "controller.quorum.voters",
+            "controller.quorum.bootstrap.servers",
+        ],
+        "use --nodes",
+    ),
+    (
+        &["log.dirs", "log.dir", "metadata.log.dir"],
+        "use --data-dir",
+    ),
+    (
+        &[
+            "listeners",
+            "controller.listener.names",
+            "inter.broker.listener.name",
+            "security.inter.broker.protocol",
+        ],
+        "use --host and --port; the listener for clients has the name CLIENT",
+    ),
+    (&["advertised.listeners"], "use --advertised-host"),
+];
+
+/// Derives the options of the nodes from their ports and directories.
+pub(crate) struct NodeOptions<'a> {
+    pub(crate) ports: &'a Ports,
+    pub(crate) location: &'a DataLocation,
+}
+
+impl NodeOptions<'_> {
+    /// Turns the settings of the user into those of the first broker.
+    pub(crate) fn complete(&self, settings: &mut Vec<Setting>) -> Result<(), String> {
+        refuse_fixed_options(settings)?;
+        let given = |name: &str| {
+            let last = settings.iter().rev().find(|it| it.name == name);
+            last.map_or("", |it| it.value.trim())
+        };
+        let protocols = format!(
+            "{CLIENT_LISTENER}:PLAINTEXT,{},INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT",
+            given("listener.security.protocol.map")
+        );
+        let mut fixed = self.of_node(FIRST_BROKER);
+        fixed.push((
+            "listener.security.protocol.map",
+            protocols.replace(",,", ","),
+        ));
+        if !given("authorizer.class.name").is_empty() {
+            // The nodes do not log in at each other.
+            let users = format!("{};User:ANONYMOUS", given("super.users"));
+            fixed.push(("super.users", users.trim_start_matches(';').to_owned()));
+        }
+        let setting = |(name, value): (&str, String)| Setting {
+            name: name.to_owned(),
+            value,
+            java_value: None,
+            origin: Origin::Dev,
+        };
+        let defaults = defaults(self.ports.brokers.len()).map(setting);
+        settings.splice(..0, defaults);
+        settings.extend(fixed.into_iter().map(setting));
+        Ok(())
+    }
+
+    /// The configuration of each node, from that of the first broker.
+    pub(crate) fn configs(
+        &self,
+        first: &BrokerConfig,
+    ) -> Result<BTreeMap<NodeId, BrokerConfig>, String> {
+        let mut configs = BTreeMap::from([(FIRST_BROKER, first.clone())]);
+        for id in self
+            .ports
+            .brokers
+            .keys()
+            .copied()
+            .chain([self.controller()])
+        {
+            if id != FIRST_BROKER {
+                configs.insert(id, self.config_like(first, id)?);
+            }
+        }
+        Ok(configs)
+    }
+
+    fn config_like(&self, first: &BrokerConfig, id: NodeId) -> Result<BrokerConfig, String> {
+        let mut given = first.given.0.clone();
+        for name in ["broker.id", "advertised.listeners", "http.address"] {
+            given.remove(name);
+        }
+        let own = self.of_node(id).into_iter();
+        given.extend(own.map(|(name, value)| (name.to_owned(), value)));
+        if let Some(http) = first.http.as_ref().filter(|_| id != SEPARATE_CONTROLLER) {
+            given.insert("http.address".to_owned(), metrics_address(http, id)?);
+        }
+        let parsed = BrokerConfig::from_properties(&Vec::from_iter(given));
+        let (config, _) = parsed.map_err(|error| format!("node {id}: {error}"))?;
+        Ok(BrokerConfig {
+            bitnami_variables: first.bitnami_variables.clone(),
+            system_properties: first.system_properties.clone(),
+            ..config
+        })
+    }
+
+    fn controller(&self) -> NodeId {
+        match self.ports.brokers.len() {
+            1 => FIRST_BROKER,
+            _ => SEPARATE_CONTROLLER,
+        }
+    }
+
+    fn of_node(&self, id: NodeId) -> Vec<(&'static str, String)> {
+        let (controller, voter) = (self.controller(), self.ports.controller.address);
+        let mut options = vec![
+            ("node.id", id.to_string()),
+            ("log.dirs", self.location.of_node(id).display().to_string()),
+            ("controller.quorum.voters", format!("{controller}@{voter}")),
+            ("controller.listener.names", "CONTROLLER".to_owned()),
+            ("inter.broker.listener.name", "INTERNAL".to_owned()),
+        ];
+        let (mut roles, mut listeners) = (Vec::new(), Vec::new());
+        if let Some(ports) = self.ports.brokers.get(&id) {
+            let (client, internal) = (ports.client.address, ports.internal.address);
+            let advertised = HttpAddress {
+                host: self.ports.specific_host().unwrap_or("localhost").to_owned(),
+                port: client.port(),
+            };
+            let with_internal = |it| format!("{CLIENT_LISTENER}://{it},INTERNAL://{internal}");
+            roles.push("broker");
+            listeners.push(with_internal(client.to_string()));
+            options.push((
+                "advertised.listeners",
+                with_internal(advertised.to_string()),
+            ));
+        }
+        if id == controller {
+            roles.push("controller");
+            listeners.push(format!("CONTROLLER://{voter}"));
+        }
+        options.push(("process.roles", roles.join(",")));
+        options.push(("listeners", listeners.join(",")));
+        options
+    }
+}
+
+fn defaults(brokers: usize) -> [(&'static str, String); 7] {
+    let replicas = brokers.min(3);
+    [
+        ("default.replication.factor", replicas),
+        ("offsets.topic.replication.factor", replicas),
+        ("transaction.state.log.replication.factor", replicas),
+        // Transactions outlast the loss of a node.
+        ("transaction.state.log.min.isr", (replicas - 1).max(1)),
+        // Each reset creates these topics again.
+        ("offsets.topic.num.partitions", 5),
+        ("transaction.state.log.num.partitions", 5),
+        ("group.initial.rebalance.delay.ms", 0),
+    ]
+    .map(|(name, value)| (name, value.to_string()))
+}
+
+fn refuse_fixed_options(settings: &[Setting]) -> Result<(), String> {
+    for Setting { name, origin, .. } in settings {
+        let mut groups = FIXED_OPTIONS.iter();
+        if let Some((_, instead)) = groups.find(|(names, _)| names.contains(&name.as_str())) {
+            return Err(format!(
+                "{origin} sets {name}, which `barnabas dev` chooses itself: {instead}"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Each broker serves its metrics on the port after that of the previous one.
+fn metrics_address(first: &HttpAddress, id: NodeId) -> Result<String, String> {
+    let mut address = first.clone();
+    if first.port != 0 {
+        let port = u16::try_from(i32::from(first.port) + id.0 - FIRST_BROKER.0);
+        address.port = port.map_err(|_| format!("http.address leaves no port for node {id}"))?;
+    }
+    Ok(address.to_string())
+}
