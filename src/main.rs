@@ -7,6 +7,7 @@ mod client;
 mod config;
 mod controller;
 mod coordinator;
+mod declared;
 mod dev;
 mod http;
 mod log;

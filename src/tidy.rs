@@ -39,6 +39,10 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("machine", &["base", "os", "protocol"]),
     ("metadata", &["base", "protocol", "config", "security"]),
     (
+        "declared",
+        &["base", "os", "protocol", "config", "security", "metadata"],
+    ),
+    (
         "controller",
         &[
             "base", "protocol", "config", "security", "machine", "metadata",
@@ -73,6 +77,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "security",
             "log",
             "metadata",
+            "declared",
             "coordinator",
         ],
     ),
@@ -135,6 +140,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "net",
             "api",
             "http",
+            "declared",
         ],
     ),
     (
@@ -149,6 +155,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "log",
             "machine",
             "metadata",
+            "declared",
             "controller",
             "quorum",
             "replica",

@@ -190,6 +190,7 @@ impl TestBroker {
             fetch_sessions: FetchSessionCache::new(10),
             reachability: Default::default(),
             creation_failures: Default::default(),
+            declared_topics: Default::default(),
             client_metrics: ClientMetrics::new(metadata.subscribe(), false, 0),
         };
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 9092));

@@ -33,9 +33,10 @@ pub(super) async fn create_topics(ctx: &RequestContext, names: &[&str]) {
 async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
     let options = ctx.node.options.current();
     let is_single = is_single_broker(ctx, &options.config);
-    let topics = names
-        .iter()
-        .map(|name| new_topic(&options.config, is_single, name));
+    let topics = names.iter().map(|name| {
+        let declared = ctx.broker.declared_topics.get(*name).cloned();
+        declared.unwrap_or_else(|| new_topic(&options.config, is_single, name))
+    });
     let request = CreateTopicsRequest::default()
         .with_topics(topics.collect())
         .with_timeout_ms(TIMEOUT_MS.into());

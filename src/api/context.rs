@@ -1,11 +1,13 @@
 //! What request handlers use: the request's session, the cluster metadata and the services of the
 //! node and its broker. `controller.rs` has those of the controller.
 
+use std::collections::HashMap;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::messages::GroupId;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::protocol::StrBytes;
 use tokio::sync::watch;
 
@@ -91,6 +93,8 @@ pub(crate) struct BrokerServices {
     pub(crate) fetch_sessions: FetchSessionCache,
     pub(crate) reachability: Arc<ReachabilityHints>,
     pub(crate) creation_failures: CreationFailures,
+    /// The declared topics by name, which an automatic creation must not give the defaults.
+    pub(crate) declared_topics: HashMap<String, CreatableTopic>,
     pub(crate) client_metrics: Arc<ClientMetrics>,
 }
 

@@ -16,6 +16,7 @@
 //! - `telemetry`: the metrics that clients push.
 //! - `versions`: ApiVersions.
 //! - `forward`: a broker passes a request to the active controller.
+//! - `local_client`: a broker sends such requests on its own behalf.
 //! - `envelope`: the controller executes a forwarded request.
 //!
 //! What all handlers share:
@@ -47,6 +48,7 @@ mod envelope;
 pub(crate) mod errors;
 mod forward;
 mod groups;
+mod local_client;
 mod refusals;
 mod response_errors;
 mod security;
@@ -68,4 +70,5 @@ mod access_cases_test;
 #[cfg(test)]
 mod access_test;
 
+pub(crate) use self::local_client::LocalClient;
 pub(crate) use self::service::{ApiDispatcher, LocalDispatcher};

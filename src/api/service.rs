@@ -90,20 +90,12 @@ pub(crate) struct LocalDispatcher {
 
 impl LocalDispatcher {
     pub(crate) fn new(controller: Arc<ControllerServices>, listener: &str) -> Self {
-        let address = ([127, 0, 0, 1], 0).into();
-        let session = Arc::new(Session {
-            listener: listener.into(),
-            kind: ListenerKind::Controller,
-            peer: address,
-            local: address,
-            principal: Principal::ANONYMOUS,
-            election_waits: Default::default(),
-            read_pause: Default::default(),
-            end: Default::default(),
-            watches_exit: Default::default(),
-            traffic: Default::default(),
-            software: Default::default(),
-        });
+        let kind = ListenerKind::Controller;
+        let session = Arc::new(Session::without_connection(
+            listener,
+            kind,
+            Principal::ANONYMOUS,
+        ));
         Self {
             controller,
             session,

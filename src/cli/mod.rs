@@ -80,6 +80,10 @@ enum Command {
     ///
     /// The command prints a plan. Without --execute it changes nothing.
     Balance(Box<tools::balance::BalanceArgs>),
+    /// Create and adjust the topics, users, ACLs and quotas of a YAML file in a running cluster.
+    ///
+    /// The command prints each change, and never deletes anything.
+    Apply(tools::apply::ApplyArgs),
     /// Print the reference of all options as Markdown.
     Options,
     /// Print the list of all metrics as Markdown.
@@ -109,6 +113,7 @@ pub(crate) fn run() -> ExitCode {
         Some(Command::Top(args)) => return tools::top::run(&args),
         Some(Command::Capacity(args)) => return tools::capacity::run(&args),
         Some(Command::Balance(args)) => return tools::balance::run(&args),
+        Some(Command::Apply(args)) => return tools::apply::run(&args),
         Some(Command::Options) => return print_page(&options_as_markdown()),
         Some(Command::Metrics) => return print_page(&metrics_as_markdown()),
         Some(Command::Scripts) => return print_page(&scripts::list()),

@@ -48,6 +48,8 @@ node_keys! {
         cluster_id_variable: Option<String>,
         /// The options that `KAFKA_CFG_*` variables have set at the start, each with its variable.
         bitnami_variables: super::OptionValues,
+        /// The number of brokers of `barnabas dev`; `None` on a normal node.
+        dev_brokers: Option<usize>,
         /// The properties of Java in the variable `KAFKA_OPTS` at the start.
         system_properties: RawOptions,
     };

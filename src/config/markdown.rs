@@ -188,7 +188,7 @@ mod tests {
             .lines()
             .filter(|line| line.starts_with("| `"))
             .collect();
-        assert_eq!(rows.len(), 398);
+        assert_eq!(rows.len(), 400);
         for row in rows {
             assert_eq!(row.matches('|').count(), 7, "{row}");
         }

@@ -203,7 +203,7 @@ fn parse_code_unit(digits: &str) -> Option<u16> {
 const WHITESPACE: [char; 3] = [' ', '\t', '\u{c}'];
 
 /// Variables of the official image that begin with `KAFKA_` but do not set an option.
-const NON_OPTION_VARIABLES: [&str; 11] = [
+const NON_OPTION_VARIABLES: [&str; 13] = [
     "KAFKA_VERSION",
     "KAFKA_HEAP_OPTS",
     "KAFKA_LOG4J_OPTS",
@@ -215,7 +215,13 @@ const NON_OPTION_VARIABLES: [&str; 11] = [
     "KAFKA_LOG4J_LOGGERS",
     "KAFKA_TOOLS_LOG4J_LOGLEVEL",
     "KAFKA_JMX_HOSTNAME",
+    CREATE_TOPICS,
+    CREATE_TOPICS_SEPARATOR,
 ];
+
+/// The variables with which the image wurstmeister/kafka creates topics.
+pub(crate) const CREATE_TOPICS: &str = "KAFKA_CREATE_TOPICS";
+pub(crate) const CREATE_TOPICS_SEPARATOR: &str = "KAFKA_CREATE_TOPICS_SEPARATOR";
 
 /// The option that an environment variable sets: one `_` stands for a dot, two for `_`, three for
 /// `-` (the rule of `kafka.docker.KafkaDockerWrapper`).

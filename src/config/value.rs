@@ -245,6 +245,10 @@ impl OptionType for Class {
 pub(crate) struct Password(String);
 
 impl Password {
+    pub(crate) fn new(text: String) -> Self {
+        Self(text)
+    }
+
     /// The secret text.
     pub(crate) fn reveal(&self) -> &str {
         &self.0

@@ -5,6 +5,7 @@
 //! test stops: any number of them can then fail, and a failover waits for no election.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use super::data_dir::DataLocation;
 use super::ports::Ports;
@@ -12,6 +13,8 @@ use crate::base::NodeId;
 use crate::config::BrokerConfig;
 use crate::config::listeners::HttpAddress;
 use crate::config::origin::{Origin, Setting};
+use crate::declared::file;
+use crate::server::STANDARD_AUTHORIZER;
 
 /// The listener for clients. The nodes use others among each other.
 pub(super) const CLIENT_LISTENER: &str = "CLIENT";
@@ -57,10 +60,19 @@ impl NodeOptions<'_> {
     /// Turns the settings of the user into those of the first broker.
     pub(crate) fn complete(&self, settings: &mut Vec<Setting>) -> Result<(), String> {
         refuse_fixed_options(settings)?;
-        let given = |name: &str| {
-            let last = settings.iter().rev().find(|it| it.name == name);
-            last.map_or("", |it| it.value.trim())
+        let setting = |(name, value): (&str, String)| Setting {
+            name: name.to_owned(),
+            value,
+            java_value: None,
+            origin: Origin::Dev,
         };
+        if declares_acls(last_value(settings, "declared.resources.file")) {
+            settings.insert(
+                0,
+                setting(("authorizer.class.name", STANDARD_AUTHORIZER.to_owned())),
+            );
+        }
+        let given = |name: &str| last_value(settings, name);
         let protocols = format!(
             "{CLIENT_LISTENER}:PLAINTEXT,{},INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT",
             given("listener.security.protocol.map")
@@ -75,12 +87,6 @@ impl NodeOptions<'_> {
             let users = format!("{};User:ANONYMOUS", given("super.users"));
             fixed.push(("super.users", users.trim_start_matches(';').to_owned()));
         }
-        let setting = |(name, value): (&str, String)| Setting {
-            name: name.to_owned(),
-            value,
-            java_value: None,
-            origin: Origin::Dev,
-        };
         let defaults = defaults(self.ports.brokers.len()).map(setting);
         settings.splice(..0, defaults);
         settings.extend(fixed.into_iter().map(setting));
@@ -103,6 +109,9 @@ impl NodeOptions<'_> {
             if id != FIRST_BROKER {
                 configs.insert(id, self.config_like(first, id)?);
             }
+        }
+        for config in configs.values_mut() {
+            config.dev_brokers = Some(self.ports.brokers.len());
         }
         Ok(configs)
     }
@@ -181,6 +190,18 @@ fn defaults(brokers: usize) -> [(&'static str, String); 7] {
         ("group.initial.rebalance.delay.ms", 0),
     ]
     .map(|(name, value)| (name, value.to_string()))
+}
+
+fn last_value<'a>(settings: &'a [Setting], name: &str) -> &'a str {
+    let last = settings.iter().rev().find(|it| it.name == name);
+    last.map_or("", |it| it.value.trim())
+}
+
+/// The brokers report the mistakes of the file when they start.
+fn declares_acls(path: &str) -> bool {
+    !path.is_empty()
+        && file::read(Path::new(path), None)
+            .is_ok_and(|it| it.users.iter().any(|user| !user.acls.is_empty()))
 }
 
 fn refuse_fixed_options(settings: &[Setting]) -> Result<(), String> {

@@ -40,6 +40,8 @@ pub(crate) struct NodeView {
     pub(crate) lag: SetOnce<LagLookup>,
     /// Set after `replicas`. It connects to the inter-broker listeners.
     pub(crate) broker_connector: SetOnce<NodeConnector>,
+    /// Set when a broker begins to apply declared resources.
+    pub(crate) applies_resources: SetOnce<()>,
     /// Set when a broker listens.
     pub(crate) broker: SetOnce<Arc<BrokerServices>>,
     /// Set when the stop of the node begins.
@@ -61,6 +63,7 @@ impl NodeView {
             lag: SetOnce::default(),
             replicas: SetOnce::default(),
             broker_connector: SetOnce::default(),
+            applies_resources: SetOnce::default(),
             broker: SetOnce::default(),
             stopping: SetOnce::default(),
         }

@@ -2,7 +2,7 @@
 //!
 //! The first rule that applies decides:
 //!
-//! 1. A super user may do everything.
+//! 1. A super user may do everything, and so may a broker that applies declared resources.
 //! 2. Nobody else may do anything until the ACLs are loaded.
 //! 3. A matching Deny denies, and then a matching Allow allows.
 //! 4. `allow.everyone.if.no.acl.found` decides about a resource without any ACL.
@@ -85,7 +85,10 @@ impl Authorizer {
 
     pub(crate) fn is_super_user(&self, principal: &Principal) -> bool {
         let mut users = self.super_users.iter();
-        users.any(|user| user.name() == principal.name() && user.kind() == principal.kind())
+        // Only a node can forward a request of this principal, as it can one of any super user. A
+        // client can name it as the owner of a token, which therefore does not count.
+        (*principal == Principal::DECLARED && !principal.is_token_authenticated())
+            || users.any(|user| user.name() == principal.name() && user.kind() == principal.kind())
     }
 
     /// Whether [`Self::log`] writes a line for an allowed action.

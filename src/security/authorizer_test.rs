@@ -181,3 +181,19 @@ async fn the_denial_of_a_node_is_logged_once_a_minute() {
     }
     assert_eq!(authorizer.node_denials.lock().len(), NODE_DENIALS_MAX);
 }
+
+#[test]
+fn declared_resources_need_no_acl_but_their_principal_cannot_be_borrowed() {
+    let rules = rules(&[]);
+    assert_eq!(
+        rules.decide("Node:declared-resources", Create, AnyTopic),
+        Ok(())
+    );
+    assert!(
+        rules
+            .decide("User:declared-resources", Create, AnyTopic)
+            .is_err()
+    );
+    let holder = Principal::DECLARED.authenticated_by_token();
+    assert!(!rules.authorizer.is_super_user(&holder));
+}

@@ -26,6 +26,13 @@ impl Principal {
         is_token_authenticated: false,
     };
 
+    /// The principal with which a broker applies declared resources. No login yields its type.
+    pub(crate) const DECLARED: Self = Self {
+        kind: Cow::Borrowed("Node"),
+        name: Cow::Borrowed("declared-resources"),
+        is_token_authenticated: false,
+    };
+
     pub(crate) fn new(kind: String, name: String) -> Self {
         Self {
             kind: kind.into(),

@@ -49,8 +49,10 @@ pub(super) fn salt_from(random: &[u8]) -> Vec<u8> {
 }
 
 impl Mechanism {
+    pub(crate) const ALL: [Self; 2] = [Self::Sha256, Self::Sha512];
+
     pub(crate) fn from_name(name: &str) -> Option<Self> {
-        let mut all = [Self::Sha256, Self::Sha512].into_iter();
+        let mut all = Self::ALL.into_iter();
         all.find(|mechanism| mechanism.name() == name)
     }
 

@@ -44,6 +44,30 @@ pub(crate) struct Session {
     pub(crate) software: OnceLock<Arc<ClientSoftware>>,
 }
 
+impl Session {
+    /// The session of requests that this process sends to itself.
+    pub(crate) fn without_connection(
+        listener: &str,
+        kind: ListenerKind,
+        principal: Principal,
+    ) -> Self {
+        let address = ([127, 0, 0, 1], 0).into();
+        Self {
+            listener: listener.into(),
+            kind,
+            peer: address,
+            local: address,
+            principal,
+            election_waits: Default::default(),
+            read_pause: Default::default(),
+            end: Default::default(),
+            watches_exit: Default::default(),
+            traffic: Default::default(),
+            software: Default::default(),
+        }
+    }
+}
+
 /// The library of a client, in its own words (KIP-511).
 #[derive(Debug)]
 pub(crate) struct ClientSoftware {

@@ -11,7 +11,8 @@ use crate::security::authorizer::Authorizer;
 use crate::security::principal::Principal;
 
 /// The only class whose rules are implemented.
-const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+pub(crate) const STANDARD_AUTHORIZER: &str =
+    "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 /// The classes that kept their ACLs in ZooKeeper.
 const ZOOKEEPER_AUTHORIZERS: [&str; 2] = [
     "kafka.security.authorizer.AclAuthorizer",

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tracing::error;
 
+use super::declared::Declarations;
 use super::fault::Fault;
 use super::lifecycle::Lifecycle;
 use super::listeners::BoundListeners;
@@ -52,6 +53,7 @@ impl Broker {
         dirs: LogDirs,
         listeners: BoundListeners,
         controller_registered: Option<oneshot::Receiver<()>>,
+        declared: Option<Declarations>,
     ) -> Result<Self, Fault> {
         let config = node.options.startup_config();
         let channel = route.channel();
@@ -125,11 +127,24 @@ impl Broker {
             lifecycle.failed_directories(),
         );
         replicas.wait_until_lost_logs_are_reported().await;
-        lifecycle.unfence().await;
 
         let listener_tasks = Tasks::new();
+        let common = node.services(node.applied.subscribe(), &listener_tasks);
+        let (mut declared_topics, mut pending_topics) = Default::default();
+        if let Some(declared) = declared {
+            node.view.applies_resources.set(());
+            declared_topics = declared.topics();
+            pending_topics = Some(declared.apply_while_fenced(&common, route).await?);
+        }
+        lifecycle.unfence().await;
+        // Followers of the new partitions then wait for this broker, instead of backing off.
+        let listeners = listeners.listen()?;
+        if let Some(topics) = pending_topics {
+            topics.create().await?;
+        }
+
         let services = BrokerServices {
-            node: node.services(node.applied.subscribe(), &listener_tasks),
+            node: common,
             broker_epoch: epoch,
             controller: route.channel(),
             replicas: replicas.clone(),
@@ -138,6 +153,7 @@ impl Broker {
             producer_ids: Default::default(),
             reachability: Default::default(),
             creation_failures: Default::default(),
+            declared_topics,
             client_metrics: ClientMetrics::new(
                 node.applied.subscribe(),
                 node.request_stats.is_some(),
@@ -149,7 +165,7 @@ impl Broker {
         };
         let services = Arc::new(services);
         let dispatcher = ApiDispatcher::for_broker(&services);
-        listeners.serve(dispatcher, node, &listener_tasks)?;
+        listeners.serve(dispatcher, node, &listener_tasks);
         node.view.broker.set(services);
         Ok(Self {
             replicas,

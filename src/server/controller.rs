@@ -62,11 +62,8 @@ pub(super) async fn start(
         applied: node.applied.subscribe(),
         route,
     });
-    listeners.serve(
-        ApiDispatcher::Controller(services.clone()),
-        node,
-        listener_tasks,
-    )?;
+    let dispatcher = ApiDispatcher::Controller(services.clone());
+    listeners.listen()?.serve(dispatcher, node, listener_tasks);
     node.view.controller.set(services.clone());
     let listener = settings::controller_listener(config);
     Ok(Arc::new(LocalDispatcher::new(services, listener)))

@@ -47,6 +47,8 @@ pub(crate) enum Fault {
     Refused(String),
     #[error("this broker could not register within initial.broker.registration.timeout.ms: {0}")]
     NotRegistered(String),
+    #[error("the declared resources cannot be applied: {0}")]
+    Declared(String),
     #[error(transparent)]
     RunningQuorum(Arc<quorum::Fault>),
     #[error("a task of the node has failed")]

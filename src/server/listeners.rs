@@ -64,16 +64,31 @@ impl BoundListeners {
         })
     }
 
-    /// Opens the ports and accepts connections until `tasks` stop. As in Kafka, each role has limits
-    /// of its own.
-    pub(super) fn serve(
-        self,
-        dispatcher: ApiDispatcher,
-        node: &NodeParts,
-        tasks: &Tasks,
-    ) -> Result<(), Fault> {
+    /// Opens the ports. Connections wait in the backlog until they are served.
+    pub(super) fn listen(self) -> Result<OpenListeners, Fault> {
+        let mut open = Vec::new();
+        for bound in self.bound {
+            let socket = bound.socket.listen();
+            let socket = socket.map_err(|source| bind_fault(&bound.endpoint, source))?;
+            let listener = Listener::new(&bound.endpoint.listener, self.kind, socket);
+            open.push((listener, bound.address, bound.endpoint));
+        }
+        let kind = self.kind;
+        Ok(OpenListeners { kind, open })
+    }
+}
+
+/// The listeners of one role with open ports.
+pub(super) struct OpenListeners {
+    kind: ListenerKind,
+    open: Vec<(Listener, SocketAddr, Address)>,
+}
+
+impl OpenListeners {
+    /// Accepts connections until `tasks` stop. As in Kafka, each role has limits of its own.
+    pub(super) fn serve(self, dispatcher: ApiDispatcher, node: &NodeParts, tasks: &Tasks) {
         let config = node.options.startup_config();
-        let among_others = self.bound.len() > 1 && self.kind == ListenerKind::Broker;
+        let among_others = self.open.len() > 1 && self.kind == ListenerKind::Broker;
         let group = ListenerGroup {
             connections: Connections::new(),
             address_rates: Arc::default(),
@@ -91,18 +106,10 @@ impl BoundListeners {
         }
         let dispatcher = Arc::new(dispatcher);
         let stored = Arc::new(stored_credentials(node, self.kind));
-        for BoundListener {
-            socket,
-            address,
-            endpoint,
-        } in self.bound
-        {
-            let socket = socket
-                .listen()
-                .map_err(|source| bind_fault(&endpoint, source))?;
+        for (listener, address, endpoint) in self.open {
             let shown = displayed_address(address);
             info!("listening on {}://{shown}", endpoint.listener);
-            let stats = Listener::new(&endpoint.listener, self.kind, socket).serve(
+            let stats = listener.serve(
                 dispatcher.clone(),
                 group.clone(),
                 node.tls.get(&endpoint.listener),
@@ -116,7 +123,6 @@ impl BoundListeners {
             );
             node.view.listeners.lock().push(stats);
         }
-        Ok(())
     }
 }
 

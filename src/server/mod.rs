@@ -7,6 +7,7 @@
 //! - `credentials`: the users and delegation tokens of the metadata, for logins.
 //! - `fault`: why a start fails.
 //! - `broker`: starts and stops the broker.
+//! - `declared`: applies the declared resources while the broker starts.
 //! - `controller`: runs the active controller while this node leads the quorum.
 //! - `exit_watch`: finds proof that the process of a broker has ended.
 //! - `authorization`: creates the authorizer.
@@ -30,6 +31,7 @@ mod authorization;
 mod broker;
 pub(crate) mod controller;
 mod credentials;
+mod declared;
 mod dirs;
 mod event_log;
 mod exit_watch;
@@ -49,3 +51,4 @@ mod shared_addresses;
 mod unsupported;
 
 pub(crate) use self::authentication::load_login;
+pub(crate) use self::authorization::STANDARD_AUTHORIZER;

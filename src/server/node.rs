@@ -8,6 +8,7 @@ use tracing::{error, info, warn};
 use super::authentication::NodeSasl;
 use super::broker::Broker;
 use super::credentials::{self, UsersOnDisk};
+use super::declared::Declarations;
 use super::event_log;
 use super::fault::Fault;
 use super::listeners::BoundListeners;
@@ -68,6 +69,7 @@ impl Node {
         if let Some(warning) = config.replica_selector_warning() {
             warn!("{warning}");
         }
+        let declared = Declarations::read(&config, authorizer.is_some())?;
         let id = NodeId(config.node_id);
         let mut plan = preflight::check(&config)?;
         let tls = TlsListeners::load(&config).and_then(|tls| {
@@ -168,6 +170,7 @@ impl Node {
                 opened.dirs,
                 broker_listeners,
                 registered,
+                declared,
             ));
             let started = parts.tasks.until_stopped(started).await;
             (Some(started.ok_or_else(|| failure(&quorum))??), None)

@@ -25,6 +25,7 @@
 
 mod acls;
 mod admin;
+pub(crate) mod apply;
 pub(crate) mod balance;
 mod broker_api_versions;
 pub(crate) mod capacity;

@@ -52,6 +52,7 @@ const SHARES: &[(&str, Share)] = &[
     ("kubernetes_example_forms_a_cluster", Share::None),
     ("quorum_survives_lost_controllers", Share::None),
     ("acls_are_enforced", Share::None),
+    ("declared_resources_are_applied::brokers_that_start_together_wait_for_each_other_but_not_at_a_restart", Share::None),
     ("quorum_is_never_split", Share::None),
     ("voters_change_at_run_time", Share::None),
     ("brokers_are_fenced_only_on_proof", Share::None),

@@ -35,6 +35,13 @@ macro_rules! node_keys {
     /// The address of the HTTP server for metrics and health checks, as `host:port`; without a host,
     /// every interface. If it is empty, the node has no such server. `--metrics` sets this option.
     "http.address" http_address: String = "", Any, ReadOnly, Own;
+    /// A YAML file with topics, users, ACLs and quotas, which a broker creates or adjusts before it
+    /// serves clients.
+    "declared.resources.file" declared_resources_file: String = "", Any, ReadOnly, Own;
+    /// How long a starting broker without partitions waits for the other brokers that declared topics
+    /// need. It then serves clients, and creates these topics when enough brokers have joined.
+    "declared.resources.wait.ms"
+        declared_resources_wait_ms: i32 = "30000", AtLeast(0), ReadOnly, Own;
     /// The listeners that open before the authorizer is ready. Here these are always the
     /// controller listeners.
     "early.start.listeners" early_start_listeners: Option<String> = Null, Any, ReadOnly, Inert;

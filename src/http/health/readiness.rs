@@ -117,6 +117,11 @@ fn broker_state(node: &NodeView, quorum: &QuorumView) -> Option<String> {
     };
     match node.broker.get() {
         Some(broker) => running_broker_state(node, quorum, broker),
+        None if node.applies_resources.get().is_some() => Some(
+            "resources: the broker applies the declared resources, or waits for the brokers that \
+             they need"
+                .to_owned(),
+        ),
         None => recovery(node, quorum, replicas)
             .or_else(|| Some("fenced: the broker waits until the controller unfences it".into())),
     }

@@ -1,0 +1,59 @@
+//! A client within the process of a broker, for requests that the active controller executes.
+//!
+//! The requests are forwarded like those of any client, so the controller checks, authorizes and
+//! logs them. They need no listener and no login.
+
+use std::sync::Arc;
+
+use kafka_protocol::protocol::Request;
+
+use super::context::{NodeContext, NodeServices};
+use crate::client::{ControllerChannel, ControllerRoute};
+use crate::os::per_worker::WorkerRef;
+use crate::protocol::error::Refusal;
+use crate::security::principal::Principal;
+use crate::security::session::{ListenerKind, Session};
+
+pub(crate) struct LocalClient {
+    node: Arc<NodeServices>,
+    channel: ControllerChannel,
+    session: Arc<Session>,
+    client_id: String,
+}
+
+impl LocalClient {
+    pub(crate) fn new(
+        node: Arc<NodeServices>,
+        route: &ControllerRoute,
+        principal: Principal,
+        client_id: String,
+    ) -> Self {
+        let listener = &node.options.startup_config().endpoints.inter_broker;
+        let session = Session::without_connection(listener, ListenerKind::Broker, principal);
+        Self {
+            channel: route.channel(),
+            session: Arc::new(session),
+            node,
+            client_id,
+        }
+    }
+
+    /// Returns the response once this broker has applied the changes of the request.
+    pub(crate) async fn call<R: Request>(
+        &self,
+        request: &R,
+        version: i16,
+    ) -> Result<R::Response, Refusal> {
+        let metadata = WorkerRef::new(self.node.metadata.borrow().clone());
+        let context = NodeContext {
+            node: WorkerRef::new(self.node.clone()),
+            session: self.session.clone(),
+            api_name: "Envelope",
+            version,
+            client_id: Some(self.client_id.clone().into()),
+            metadata,
+            throttle: None,
+        };
+        context.forward_on(&self.channel, request, version).await
+    }
+}

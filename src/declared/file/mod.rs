@@ -1,0 +1,92 @@
+//! Reads the file with declared resources, and finds all its mistakes. docs/resources.md has the
+//! format.
+//!
+//! - `fields`: the shapes of values, and the fields of a mapping.
+//! - `topics`, `users`, `acls`, `quotas`: one kind of resource each.
+
+mod acls;
+mod fields;
+#[cfg(test)]
+pub(super) mod file_test;
+mod quotas;
+mod topics;
+mod users;
+
+use std::io;
+use std::path::Path;
+
+use self::fields::Fields;
+use super::mistakes::Mistakes;
+use super::resources::Resources;
+use super::yaml;
+use crate::config::{BrokerConfig, encoding};
+use crate::os::disk::Disk;
+
+/// The largest file, which has room for 10,000 topics with several options each.
+const FILE_BYTES_MAX: u64 = 2 << 20;
+
+/// The node that will apply a file, whose options allow further checks.
+#[derive(Clone, Copy)]
+pub(crate) struct LocalNode<'a> {
+    pub(crate) config: &'a BrokerConfig,
+    /// Whether declared ACLs are a mistake, because they would have no effect.
+    pub(crate) refuses_acls: bool,
+}
+
+/// Reads a file and the passwords that it refers to. An error has one message for each mistake.
+pub(crate) fn read(path: &Path, node: Option<LocalNode<'_>>) -> Result<Resources, Vec<String>> {
+    let text = read_text(path, FILE_BYTES_MAX).map_err(|why| vec![why])?;
+    parse(&text, path, node)
+}
+
+fn parse(text: &str, path: &Path, node: Option<LocalNode<'_>>) -> Result<Resources, Vec<String>> {
+    let mistakes = &mut Mistakes::default();
+    let mut resources = Resources {
+        source: path.display().to_string(),
+        ..Resources::default()
+    };
+    if let Some(root) = yaml::parse(text, mistakes) {
+        let mut entries = fields::entries(&root, root.line, "the file", mistakes).to_vec();
+        // As in Compose files, such keys hold values for aliases.
+        entries.retain(|entry| !entry.key.starts_with("x-"));
+        let known = ["topics", "users", "quotas"];
+        let fields = Fields::new(&entries, "the file", &known, mistakes);
+        if let Some(entry) = fields.get("topics") {
+            resources.topics = topics::read(entry, node.map(|it| it.config), mistakes);
+        }
+        if let Some(entry) = fields.get("users") {
+            let directory = path.parent().unwrap_or(path);
+            let read_file = |name: &str, max| read_text(&directory.join(name), max);
+            resources.users = users::read(entry, &read_file, mistakes);
+        }
+        if let Some(entry) = fields.get("quotas") {
+            resources.quotas = quotas::read(entry, mistakes);
+        }
+    }
+    let acl_lines = resources.users.iter().flat_map(|user| user.acls.values());
+    if let Some(line) = acl_lines
+        .min()
+        .filter(|_| node.is_some_and(|it| it.refuses_acls))
+    {
+        let message = "ACLs would have no effect, because this node has no authorizer: set \
+                       authorizer.class.name, or remove them";
+        mistakes.add(*line, message);
+    }
+    let messages = std::mem::take(mistakes).into_messages(&resources.source);
+    match messages.is_empty() {
+        true => Ok(resources),
+        false => Err(messages),
+    }
+}
+
+/// Reads a file in any of the encodings in which editors save it.
+fn read_text(path: &Path, max_bytes: u64) -> Result<String, String> {
+    let name = path.display();
+    match Disk.read_small(path, max_bytes) {
+        Ok(bytes) => Ok(encoding::decode(&bytes).text),
+        Err(why) if why.kind() == io::ErrorKind::FileTooLarge => {
+            Err(format!("{name} is larger than {} KiB", max_bytes >> 10))
+        }
+        Err(why) => Err(format!("{name} cannot be read: {why}")),
+    }
+}

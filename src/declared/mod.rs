@@ -1,0 +1,22 @@
+//! Declared resources: topics, users, ACLs and quotas that a file or a variable lists, and the
+//! requests that give them to a cluster. A starting broker and `barnabas apply` share all of it.
+//!
+//! - `resources`: what is declared.
+//! - `yaml`: a YAML document as a tree of texts with their lines.
+//! - `file`: reads and checks the file.
+//! - `mistakes`: what is wrong in it.
+//! - `variable`: reads `KAFKA_CREATE_TOPICS`.
+//! - `state`: what a cluster has.
+//! - `plan`: the difference between both.
+//! - `requests`: carries a plan out.
+
+pub(crate) mod file;
+mod mistakes;
+pub(crate) mod plan;
+#[cfg(test)]
+mod plan_test;
+pub(crate) mod requests;
+pub(crate) mod resources;
+pub(crate) mod state;
+pub(crate) mod variable;
+mod yaml;

@@ -1,0 +1,306 @@
+//! The difference between declared resources and a cluster: the changes that close it, and what
+//! stays different because nothing is deleted, shrunk or moved.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+
+use super::mistakes::printable;
+use super::resources::{DEFAULT_ENTITY, Quota, Resources, Topic, User, normalize_option};
+use super::state::{ClusterState, ExistingTopic};
+use crate::metadata::image::quotas::QuotaEntity;
+use crate::metadata::record::UserScramCredentialRecord;
+use crate::security::acl::{Acl, PatternType, WILDCARD};
+use crate::security::scram::Mechanism;
+
+#[derive(Debug, Default)]
+pub(crate) struct Plan {
+    pub(crate) changes: Vec<Change>,
+    /// One sentence for each difference that stays.
+    pub(crate) kept: Vec<String>,
+}
+
+/// One entry of a request.
+#[derive(Clone, Debug)]
+pub(crate) enum Change {
+    CreateTopic(Arc<Topic>),
+    AddPartitions {
+        topic: Arc<Topic>,
+        from: usize,
+        to: usize,
+        replicas: usize,
+    },
+    SetOptions(Arc<Topic>, Vec<NewValue<String>>),
+    SetPassword(Arc<User>, Mechanism, StoredPassword),
+    SetQuotas(Arc<Quota>, Vec<NewValue<f64>>),
+    CreateAcl {
+        acl: Box<Acl>,
+        line: usize,
+    },
+}
+
+/// A change of one option or limit.
+#[derive(Clone, Debug)]
+pub(crate) struct NewValue<T> {
+    pub(super) name: String,
+    old: Option<T>,
+    pub(super) new: T,
+}
+
+/// Why a password is set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StoredPassword {
+    Missing,
+    Different,
+    /// No response contains what a comparison needs.
+    Unknown,
+}
+
+impl Plan {
+    /// Compares resources with a cluster. Each stored password costs milliseconds of CPU time.
+    pub(crate) fn new(resources: &Resources, state: &ClusterState) -> Self {
+        let mut plan = Self::default();
+        for topic in &resources.topics {
+            match state.topics.get(&topic.name) {
+                None => plan.changes.push(Change::CreateTopic(topic.clone())),
+                Some(_) if resources.only_creates => {}
+                Some(existing) => {
+                    plan.compare_layout(topic, existing);
+                    plan.compare_options(topic, existing);
+                }
+            }
+        }
+        for user in &resources.users {
+            plan.compare_passwords(user, state);
+        }
+        for quota in &resources.quotas {
+            plan.compare_quotas(quota, state);
+        }
+        plan.compare_acls(&resources.users, state);
+        plan
+    }
+
+    fn compare_layout(&mut self, topic: &Arc<Topic>, existing: &ExistingTopic) {
+        let (name, from, replicas) = (&topic.name, existing.partitions, existing.replicas);
+        match topic.partitions {
+            Some(to) if to > from => self.changes.push(Change::AddPartitions {
+                topic: topic.clone(),
+                from,
+                to,
+                replicas,
+            }),
+            Some(to) if to < from => self.keep(&format!(
+                "topic {name} has {from} partitions instead of {to}, and cannot shrink"
+            )),
+            Some(_) | None => {}
+        }
+        if let Some(wanted) = topic.replicas.filter(|it| *it != replicas) {
+            self.keep(&format!(
+                "topic {name} has the replication factor {replicas} instead of {wanted}, which \
+                 `barnabas balance` can change"
+            ));
+        }
+    }
+
+    fn compare_options(&mut self, topic: &Arc<Topic>, existing: &ExistingTopic) {
+        let mut values = Vec::new();
+        for (name, new) in &topic.options {
+            let old = existing.options.get(name);
+            if old.is_none_or(|old| normalize_option(name, old).as_ref() != Ok(new)) {
+                let (name, old, new) = (name.clone(), old.cloned(), new.clone());
+                values.push(NewValue { name, old, new });
+            }
+        }
+        if !values.is_empty() {
+            self.changes.push(Change::SetOptions(topic.clone(), values));
+        }
+        for (name, value) in &existing.options {
+            if !topic.options.contains_key(name) {
+                self.keep(&format!("topic {} also has {name}={value}", topic.name));
+            }
+        }
+    }
+
+    fn compare_passwords(&mut self, user: &Arc<User>, state: &ClusterState) {
+        for mechanism in Mechanism::ALL {
+            let stored = state.credentials.get(&(user.name.clone(), mechanism as i8));
+            let password = user.password.as_ref();
+            let password = password.filter(|_| user.mechanisms.contains(&mechanism));
+            let stored = match (password, stored) {
+                (None, None) => continue,
+                (None, Some(_)) => {
+                    let (user, mechanism) = (&user.name, mechanism.name());
+                    self.keep(&format!("user {user} also has a password for {mechanism}"));
+                    continue;
+                }
+                (Some(_), None) => StoredPassword::Missing,
+                (Some(_), Some(None)) => StoredPassword::Unknown,
+                (Some(new), Some(Some(record))) if fits(record, mechanism, new.reveal()) => {
+                    continue;
+                }
+                (Some(_), Some(Some(_))) => StoredPassword::Different,
+            };
+            self.changes
+                .push(Change::SetPassword(user.clone(), mechanism, stored));
+        }
+    }
+
+    fn compare_quotas(&mut self, quota: &Arc<Quota>, state: &ClusterState) {
+        let existing = state.quotas.get(&quota.entity);
+        let values = quota.values.iter().map(|(name, new)| NewValue {
+            name: name.clone(),
+            old: existing.and_then(|it| it.get(name)).copied(),
+            new: *new,
+        });
+        let values = Vec::from_iter(values.filter(|it| it.old != Some(it.new)));
+        if !values.is_empty() {
+            self.changes.push(Change::SetQuotas(quota.clone(), values));
+        }
+        for (name, value) in existing.into_iter().flatten() {
+            if !quota.values.contains_key(name) {
+                let entity = entity_text(&quota.entity);
+                self.keep(&format!("{entity} also has the quota {name}={value}"));
+            }
+        }
+    }
+
+    fn compare_acls(&mut self, users: &[Arc<User>], state: &ClusterState) {
+        let declared = users.iter().flat_map(|user| &user.acls);
+        let mut missing = Vec::from_iter(declared.filter(|(acl, _)| !state.acls.contains(acl)));
+        // Many ACLs take several requests, and no Allow may be in force without its exceptions.
+        missing.sort_by_key(|(acl, line)| (acl.permission, **line));
+        self.changes
+            .extend(missing.into_iter().map(|(acl, line)| Change::CreateAcl {
+                acl: Box::new(acl.clone()),
+                line: *line,
+            }));
+        let users: HashMap<_, _> = users.iter().map(|user| (user.principal(), user)).collect();
+        for acl in &state.acls {
+            if users
+                .get(&acl.principal)
+                .is_some_and(|user| !user.acls.contains_key(acl))
+            {
+                self.keep(&format!("the cluster also has the ACL {}", acl_text(acl)));
+            }
+        }
+    }
+
+    fn keep(&mut self, difference: &str) {
+        self.kept.push(printable(difference));
+    }
+}
+
+impl Change {
+    /// The line that declares the resource.
+    pub(crate) fn line(&self) -> usize {
+        match self {
+            Self::CreateTopic(topic)
+            | Self::AddPartitions { topic, .. }
+            | Self::SetOptions(topic, _) => topic.line,
+            Self::SetPassword(user, ..) => user.line,
+            Self::SetQuotas(quota, _) => quota.line,
+            Self::CreateAcl { line, .. } => *line,
+        }
+    }
+
+    /// The topic for which the change places partitions on brokers, with their replication factor
+    /// unless that is the default.
+    pub(crate) fn placement(&self) -> Option<(&Arc<Topic>, Option<usize>)> {
+        match self {
+            Self::CreateTopic(topic) => Some((topic, topic.replicas)),
+            Self::AddPartitions {
+                topic, replicas, ..
+            } => Some((topic, Some(*replicas))),
+            Self::SetOptions(..)
+            | Self::SetPassword(..)
+            | Self::SetQuotas(..)
+            | Self::CreateAcl { .. } => None,
+        }
+    }
+}
+
+/// One line without secrets.
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = match self {
+            Self::CreateTopic(topic) => {
+                let counts = [
+                    ("partitions", topic.partitions),
+                    ("replicas", topic.replicas),
+                ];
+                let counts = counts.map(|(name, count)| Some(format!(" {name}={}", count?)));
+                let options = topic
+                    .options
+                    .iter()
+                    .map(|(name, it)| format!(" {name}={it}"));
+                let details: String = counts.into_iter().flatten().chain(options).collect();
+                format!("create topic {}{details}", topic.name)
+            }
+            Self::AddPartitions {
+                topic, from, to, ..
+            } => {
+                format!("change topic {}: partitions {from} -> {to}", topic.name)
+            }
+            Self::SetOptions(topic, values) => {
+                format!("change topic {}: {}", topic.name, values_text(values))
+            }
+            Self::SetPassword(user, mechanism, stored) => {
+                let (verb, remark) = match stored {
+                    StoredPassword::Missing => ("create", ""),
+                    StoredPassword::Different => ("change", ""),
+                    StoredPassword::Unknown => ("rewrite", " (it cannot be compared)"),
+                };
+                let (user, mechanism) = (&user.name, mechanism.name());
+                format!("{verb} password of {user} for {mechanism}{remark}")
+            }
+            Self::SetQuotas(quota, values) => {
+                let entity = entity_text(&quota.entity);
+                format!("change quota of {entity}: {}", values_text(values))
+            }
+            Self::CreateAcl { acl, .. } => format!("create ACL {}", acl_text(acl)),
+        };
+        f.write_str(&printable(&text))
+    }
+}
+
+/// Whether a stored credential was made from this password.
+fn fits(record: &UserScramCredentialRecord, mechanism: Mechanism, password: &str) -> bool {
+    let iterations = u32::try_from(record.iterations)
+        .ok()
+        .and_then(NonZeroU32::new);
+    iterations.is_some_and(|iterations| {
+        let salted = mechanism.salt_password(password, &record.salt, iterations);
+        mechanism.keys(&salted).stored == record.stored_key[..]
+    })
+}
+
+fn values_text<T: fmt::Display>(values: &[NewValue<T>]) -> String {
+    let texts = values.iter().map(|NewValue { name, old, new }| match old {
+        Some(old) => format!("{name} {old} -> {new}"),
+        None => format!("{name} (not set) -> {new}"),
+    });
+    Vec::from_iter(texts).join(", ")
+}
+
+fn entity_text(entity: &QuotaEntity) -> String {
+    let parts = entity.iter().rev();
+    let parts =
+        parts.map(|(kind, it)| format!("{kind} {}", it.as_deref().unwrap_or(DEFAULT_ENTITY)));
+    Vec::from_iter(parts).join(" with ")
+}
+
+fn acl_text(acl: &Acl) -> String {
+    let prefix = match acl.pattern_type == PatternType::PREFIXED {
+        true => "prefix ",
+        false => "",
+    };
+    let host = match acl.host == WILDCARD {
+        true => String::new(),
+        false => format!(" from {}", acl.host),
+    };
+    format!(
+        "{} {} {} on {} {prefix}{}{host}",
+        acl.permission, acl.principal, acl.operation, acl.resource_type, acl.resource_name
+    )
+}

@@ -1,0 +1,147 @@
+//! Declared topics, users, ACLs and quotas, after their checks. Each has the line that declares it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kafka_protocol::messages::TopicName;
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+
+use crate::config::value::Password;
+use crate::config::{BrokerConfig, OptionValues, key, topic};
+use crate::metadata::image::quotas::QuotaEntity;
+use crate::metadata::names;
+use crate::security::acl::Acl;
+use crate::security::scram::Mechanism;
+
+/// A controller writes at most 10,000 records for a new topic, including those of its options.
+pub(super) const PARTITIONS_MAX: usize = 9_900;
+pub(super) const REPLICAS_MAX: usize = i16::MAX as usize;
+
+/// The word for the default of all users, clients or addresses, as Kafka's tools print it.
+pub(super) const DEFAULT_ENTITY: &str = "<default>";
+
+/// All resources of one source.
+#[derive(Debug, Default)]
+pub(crate) struct Resources {
+    /// The name of the file or the variable.
+    pub(crate) source: String,
+    /// Whether topics that exist stay as they are.
+    pub(crate) only_creates: bool,
+    pub(crate) topics: Vec<Arc<Topic>>,
+    pub(crate) users: Vec<Arc<User>>,
+    pub(crate) quotas: Vec<Arc<Quota>>,
+}
+
+/// A topic. `None` stands for the default of the cluster.
+#[derive(Debug, Default)]
+pub(crate) struct Topic {
+    pub(crate) line: usize,
+    pub(crate) name: String,
+    pub(crate) partitions: Option<usize>,
+    pub(crate) replicas: Option<usize>,
+    /// The values are in the form of DescribeConfigs.
+    pub(crate) options: OptionValues,
+}
+
+/// A user with the ACLs of its principal.
+#[derive(Debug)]
+pub(crate) struct User {
+    pub(crate) line: usize,
+    pub(crate) name: String,
+    pub(crate) password: Option<Password>,
+    /// The mechanisms that get the password; empty without one.
+    pub(crate) mechanisms: Vec<Mechanism>,
+    /// Each ACL with its line.
+    pub(crate) acls: BTreeMap<Acl, usize>,
+}
+
+/// The quotas of a user, a client id, a pair of both, or an address.
+#[derive(Debug)]
+pub(crate) struct Quota {
+    pub(crate) line: usize,
+    pub(crate) entity: QuotaEntity,
+    pub(crate) values: BTreeMap<String, f64>,
+}
+
+impl Resources {
+    /// Some topics of this source, without its other resources.
+    pub(crate) fn with_only(&self, topics: Vec<Arc<Topic>>) -> Self {
+        Self {
+            source: self.source.clone(),
+            only_creates: self.only_creates,
+            topics,
+            ..Self::default()
+        }
+    }
+
+    /// Names a line in messages. A variable has only the line 0.
+    pub(crate) fn place(&self, line: usize) -> String {
+        match line {
+            0 => self.source.clone(),
+            _ => format!("line {line} of {}", self.source),
+        }
+    }
+}
+
+impl Topic {
+    /// The topic as part of a CreateTopics request.
+    pub(crate) fn to_creatable(&self) -> CreatableTopic {
+        let options = self.options.iter().map(|(name, value)| {
+            CreatableTopicConfig::default()
+                .with_name(name.clone().into())
+                .with_value(Some(value.clone().into()))
+        });
+        let partitions = self.partitions.and_then(|it| it.try_into().ok());
+        let replicas = self.replicas.and_then(|it| it.try_into().ok());
+        CreatableTopic::default()
+            .with_name(TopicName(self.name.clone().into()))
+            .with_num_partitions(partitions.unwrap_or(-1))
+            .with_replication_factor(replicas.unwrap_or(-1))
+            .with_configs(options.collect())
+    }
+}
+
+impl User {
+    pub(super) fn principal(&self) -> String {
+        format!("User:{}", self.name)
+    }
+}
+
+pub(super) fn check_topic_name(name: &str) -> Result<(), String> {
+    if names::is_internal_topic(name) || name == names::CLUSTER_METADATA_TOPIC {
+        return Err(format!(
+            "{name} is an internal topic, which the options of the brokers describe"
+        ));
+    }
+    names::validate_topic_name(name).map_err(|refusal| refusal.message_or_default().to_owned())
+}
+
+/// Parses a number of partitions or replicas. Only decimal digits are a number.
+pub(super) fn parse_count(field: &str, text: &str, max: usize) -> Result<usize, String> {
+    let count = text.parse().ok().filter(|it| (1..=max).contains(it));
+    count.ok_or_else(|| format!("{field} must be a whole number from 1 to {max}, not '{text}'"))
+}
+
+/// Refuses more replicas than a node can ever have.
+pub(super) fn check_replicas(replicas: usize, node: &BrokerConfig) -> Result<(), String> {
+    if let Some(brokers) = node.dev_brokers.filter(|brokers| replicas > *brokers) {
+        return Err(format!(
+            "{replicas} replicas need {replicas} brokers, but --nodes is {brokers}"
+        ));
+    }
+    if replicas > 1 && node.roles.controller && node.endpoints.controllers.is_empty() {
+        return Err(format!(
+            "{replicas} replicas need {replicas} brokers, but no broker can join this node, which \
+             has no controller listener"
+        ));
+    }
+    Ok(())
+}
+
+/// Checks an option of a topic, and returns its value in the form of DescribeConfigs.
+pub(super) fn normalize_option(name: &str, value: &str) -> Result<String, String> {
+    let key = key::find(topic::TOPIC_KEYS, name);
+    let key = key.ok_or_else(|| format!("Unknown topic config name: {name}"))?;
+    let parsed = key.parse(value).map_err(|error| error.message)?;
+    Ok(parsed.to_text())
+}

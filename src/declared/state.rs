@@ -1,0 +1,74 @@
+//! What a cluster has of the declared resources.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+use super::resources::Resources;
+use crate::config::OptionValues;
+use crate::metadata::image::MetadataImage;
+use crate::metadata::image::configs::Resource;
+use crate::metadata::image::quotas::QuotaEntity;
+use crate::metadata::record::UserScramCredentialRecord;
+use crate::security::acl::Acl;
+use crate::security::scram::Mechanism;
+
+/// The part of a cluster that a plan depends on. It may also contain undeclared resources.
+#[derive(Default)]
+pub(crate) struct ClusterState {
+    pub(crate) topics: HashMap<String, ExistingTopic>,
+    /// The credentials by user and number of the mechanism. Only nodes can read their records.
+    pub(crate) credentials: HashMap<(String, i8), Option<UserScramCredentialRecord>>,
+    pub(crate) acls: BTreeSet<Acl>,
+    pub(crate) quotas: BTreeMap<QuotaEntity, BTreeMap<String, f64>>,
+}
+
+pub(crate) struct ExistingTopic {
+    pub(crate) partitions: usize,
+    /// Those of the first partition, which new partitions get too.
+    pub(crate) replicas: usize,
+    /// The options that are set for the topic itself.
+    pub(crate) options: OptionValues,
+}
+
+impl ClusterState {
+    /// Reads the state from the metadata of a node.
+    pub(crate) fn of_image(image: &MetadataImage, resources: &Resources) -> Self {
+        let mut state = Self::default();
+        for declared in &resources.topics {
+            let Some(topic) = image.topics.topic_by_name(&declared.name) else {
+                continue;
+            };
+            let options = image.configs.options_of(&Resource::topic(&declared.name));
+            let first = topic.partitions.values().next();
+            let existing = ExistingTopic {
+                partitions: topic.partitions.len(),
+                replicas: first.map_or(0, |partition| partition.replicas.len()),
+                options: options
+                    .map(|it| OptionValues::clone(it))
+                    .unwrap_or_default(),
+            };
+            state.topics.insert(declared.name.clone(), existing);
+        }
+        for user in &resources.users {
+            for mechanism in Mechanism::ALL {
+                if let Some(record) = image.scram.get(mechanism as i8, &user.name) {
+                    let key = (user.name.clone(), mechanism as i8);
+                    state.credentials.insert(key, Some(record.clone()));
+                }
+            }
+        }
+        if !resources.users.is_empty() {
+            let principals: HashSet<_> = resources.users.iter().map(|it| it.principal()).collect();
+            let acls = image.acls.iter().map(|(_, acl)| acl);
+            state.acls = acls
+                .filter(|it| principals.contains(&it.principal))
+                .cloned()
+                .collect();
+        }
+        if !resources.quotas.is_empty() {
+            let quotas = image.quotas.sorted().into_iter();
+            let quotas = quotas.map(|(entity, values)| (entity.clone(), BTreeMap::clone(values)));
+            state.quotas = quotas.collect();
+        }
+        state
+    }
+}

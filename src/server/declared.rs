@@ -1,0 +1,328 @@
+//! Applies the declared resources while a broker starts.
+//!
+//! 1. The sources are read and checked before the node writes anything.
+//! 2. The broker, still fenced, makes all changes that place no partition. A restart with unchanged
+//!    declarations ends here, without a request.
+//! 3. If topics need more brokers than are registered, it waits for a limited time. A broker with
+//!    partitions does not wait, so a restart never depends on another broker.
+//! 4. Once it is unfenced, it creates topics and partitions, and then serves clients.
+//! 5. Topics that still lack brokers are created when these have joined.
+//!
+//! All brokers may do this at once. A change that another broker has made first leads to a new plan.
+
+use std::collections::{HashMap, HashSet};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::protocol::Request;
+use tokio::sync::watch;
+use tracing::{error, info, warn};
+
+use super::fault::Fault;
+use super::settings::duration_from_ms;
+use crate::api::LocalClient;
+use crate::api::context::NodeServices;
+use crate::base::examples::Examples;
+use crate::base::{Backoff, NodeId};
+use crate::client::ControllerRoute;
+use crate::config::BrokerConfig;
+use crate::declared::file::{self, LocalNode};
+use crate::declared::plan::{Change, Plan};
+use crate::declared::requests::{self, Failure, Mode, Sender};
+use crate::declared::resources::Resources;
+use crate::declared::state::ClusterState;
+use crate::declared::variable;
+use crate::metadata::image::MetadataImage;
+use crate::os::{clock, tasks};
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::quorum::PublishedImage;
+use crate::security::principal::Principal;
+
+/// How long new partitions wait for brokers that seem to be starting too. Otherwise the first broker
+/// would lead all of them.
+const PEER_WAIT: Duration = Duration::from_secs(2);
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(1);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
+/// The most lines of the log about differences that stay, or about refused changes.
+const LINES_MAX: usize = 50;
+
+/// The checked resources of the file and of the variable.
+pub(super) struct Declarations(Vec<Arc<Resources>>);
+
+impl Declarations {
+    /// Returns `None` if the node has nothing to apply.
+    pub(super) fn read(config: &BrokerConfig, has_authorizer: bool) -> Result<Option<Self>, Fault> {
+        let (path, mut sources) = (&config.declared_resources_file, Vec::new());
+        if !config.roles.broker {
+            if !path.is_empty() {
+                info!("declared.resources.file is ignored, because only brokers apply it");
+            }
+            return Ok(None);
+        }
+        if !path.is_empty() {
+            let refuses_acls = !has_authorizer;
+            let read = file::read(
+                Path::new(path),
+                Some(LocalNode {
+                    config,
+                    refuses_acls,
+                }),
+            );
+            sources.push(read.map_err(|mistakes| refuse_start(&mistakes))?);
+        }
+        if let Some((mut resources, mistakes)) = variable::read(config) {
+            log_errors(&mistakes);
+            let of_file = sources.iter().flat_map(|it| &it.topics);
+            let of_file: HashSet<&str> = of_file.map(|it| it.name.as_str()).collect();
+            resources
+                .topics
+                .retain(|it| !of_file.contains(it.name.as_str()));
+            sources.push(resources);
+        }
+        Ok((!sources.is_empty()).then(|| Self(sources.into_iter().map(Arc::new).collect())))
+    }
+
+    /// The topics by name, for their automatic creation.
+    pub(super) fn topics(&self) -> HashMap<String, CreatableTopic> {
+        let topics = self.0.iter().flat_map(|it| &it.topics);
+        topics
+            .map(|it| (it.name.clone(), it.to_creatable()))
+            .collect()
+    }
+
+    /// Makes the changes that place no partition, and waits for the brokers that the others need.
+    pub(super) async fn apply_while_fenced(
+        self,
+        node: &Arc<NodeServices>,
+        route: &ControllerRoute,
+    ) -> Result<PendingTopics, Fault> {
+        let config = node.options.startup_config();
+        let default_replicas = usize::try_from(config.default_replication_factor).unwrap_or(1);
+        let (mut sources, mut needed) = (Vec::new(), 0);
+        for resources in self.0 {
+            let client_id = format!("{} on node {}", resources.source, node.node_id);
+            let mut source = Source {
+                client: LocalClient::new(node.clone(), route, Principal::DECLARED, client_id),
+                metadata: node.metadata.clone(),
+                resources,
+            };
+            let (plan, failures) = source.apply(|it| it.placement().is_none()).await?;
+            source.report(&failures)?;
+            source.log_plan(&plan);
+            let placements = plan.changes.iter().filter_map(Change::placement);
+            let replicas = placements.map(|(_, replicas)| replicas.unwrap_or(default_replicas));
+            needed = needed.max(replicas.max().unwrap_or(0));
+            source.keep_topics_of(plan.changes.iter());
+            sources.push(source);
+        }
+        sources.retain(Source::has_topics);
+        if !sources.is_empty() {
+            wait_for_registrations(node, config.dev_brokers.unwrap_or(needed)).await;
+        }
+        let node = node.clone();
+        Ok(PendingTopics { node, sources })
+    }
+}
+
+/// The topics that are missing, or have too few partitions.
+pub(super) struct PendingTopics {
+    node: Arc<NodeServices>,
+    sources: Vec<Source>,
+}
+
+impl PendingTopics {
+    /// Creates the topics and partitions; those that lack brokers follow in the background.
+    pub(super) async fn create(mut self) -> Result<(), Fault> {
+        let mut brokers = self.attempt().await?;
+        if self.sources.is_empty() {
+            return Ok(());
+        }
+        let tasks = self.node.shutdown.clone();
+        tasks.spawn_until_stopped("declared-topics", async move {
+            let mut metadata = self.node.metadata.clone();
+            while !self.sources.is_empty() {
+                let changed = metadata.wait_for(|it| broker_counts(&it.image) != brokers);
+                if changed.await.is_err() {
+                    return;
+                }
+                match self.attempt().await {
+                    Ok(counts) => brokers = counts,
+                    Err(fault) => return error!("{fault}"),
+                }
+            }
+        });
+        Ok(())
+    }
+
+    /// Returns the numbers of brokers with which the attempt has begun.
+    async fn attempt(&mut self) -> Result<(usize, usize), Fault> {
+        if !self.sources.is_empty() {
+            let config = self.node.options.startup_config();
+            let are_active = |image: &MetadataImage| are_peers_active(config, image);
+            wait_for(&self.node, PEER_WAIT, are_active).await;
+        }
+        let brokers = broker_counts(&self.node.metadata.borrow().image);
+        for source in &mut self.sources {
+            let (_, failures) = source.apply(|_| true).await?;
+            let lacks_brokers =
+                |it: &Failure| it.refusal.code == ErrorCode::InvalidReplicationFactor;
+            let (waiting, refused): (Vec<_>, Vec<_>) =
+                failures.into_iter().partition(lacks_brokers);
+            source.report(&refused)?;
+            source.keep_topics_of(waiting.iter().map(|it| &it.change));
+            if let Some(first) = waiting.first() {
+                let names = source.resources.topics.iter().map(|it| &it.name);
+                warn!(
+                    topics = %Examples::from_iter(names),
+                    "declared topics follow when more brokers have joined; {}",
+                    first.describe(&source.resources)
+                );
+            }
+        }
+        self.sources.retain(Source::has_topics);
+        Ok(brokers)
+    }
+}
+
+/// The resources of the file or the variable, with the client that names them in the audit log.
+struct Source {
+    resources: Arc<Resources>,
+    client: LocalClient,
+    metadata: watch::Receiver<PublishedImage>,
+}
+
+impl Source {
+    /// Makes the selected changes. Returns the last plan, and the failures that waiting cannot end.
+    async fn apply(&mut self, select: fn(&Change) -> bool) -> Result<(Plan, Vec<Failure>), Fault> {
+        let mut backoff = Backoff::doubling(RETRY_DELAY_MIN);
+        loop {
+            let (resources, image) = (self.resources.clone(), self.metadata.borrow().image.clone());
+            let compare =
+                move || Plan::new(&resources, &ClusterState::of_image(&image, &resources));
+            let plan = tasks::spawn_blocking(compare)
+                .await
+                .map_err(|_| Fault::Stopped)?;
+            let selected = Vec::from_iter(plan.changes.iter().filter(|it| select(it)).cloned());
+            let failures = requests::send_changes(self, &selected, Mode::Execute).await;
+            let Some(failure) = failures.iter().find(|it| it.is_transient()) else {
+                return Ok((plan, failures));
+            };
+            if !failure.is_conflict() {
+                warn!(
+                    "{}; the broker tries again",
+                    failure.describe(&self.resources)
+                );
+            }
+            clock::sleep(backoff.next_delay(RETRY_DELAY_MAX)).await;
+        }
+    }
+
+    /// A refused change of the file ends the start, and one of the variable is only logged.
+    fn report(&self, failures: &[Failure]) -> Result<(), Fault> {
+        let messages = Vec::from_iter(failures.iter().map(|it| it.describe(&self.resources)));
+        if !messages.is_empty() && !self.resources.only_creates {
+            return Err(refuse_start(&messages));
+        }
+        log_errors(&messages);
+        Ok(())
+    }
+
+    fn log_plan(&self, plan: &Plan) {
+        let source = self.resources.source.as_str();
+        let (changes, kept) = (plan.changes.len(), plan.kept.len());
+        info!(
+            source,
+            changes, kept, "compared the declared resources with the cluster"
+        );
+        for difference in plan.kept.iter().take(LINES_MAX) {
+            warn!(
+                source,
+                "a difference from the declared resources stays: {difference}"
+            );
+        }
+    }
+
+    /// Forgets all resources but the topics for which these changes place partitions.
+    fn keep_topics_of<'a>(&mut self, changes: impl Iterator<Item = &'a Change>) {
+        let topics = changes
+            .filter_map(Change::placement)
+            .map(|(topic, _)| topic.clone());
+        self.resources = Arc::new(self.resources.with_only(topics.collect()));
+    }
+
+    fn has_topics(&self) -> bool {
+        !self.resources.topics.is_empty()
+    }
+}
+
+impl Sender for Source {
+    async fn send<R: Request>(
+        &mut self,
+        request: &R,
+        version: i16,
+    ) -> Result<R::Response, Refusal> {
+        self.client.call(request, version).await
+    }
+}
+
+async fn wait_for_registrations(node: &NodeServices, needed: usize) {
+    let image = node.metadata.borrow().image.clone();
+    let registered = broker_counts(&image).0;
+    if registered >= needed || image.partitions_on_broker(node.node_id).next().is_some() {
+        return;
+    }
+    let limit_ms = node.options.startup_config().declared_resources_wait_ms;
+    info!(
+        needed,
+        registered, limit_ms, "waiting for the brokers that declared topics need"
+    );
+    let are_enough = |image: &MetadataImage| broker_counts(image).0 >= needed;
+    wait_for(node, duration_from_ms(limit_ms.into()), are_enough).await;
+}
+
+async fn wait_for(
+    node: &NodeServices,
+    limit: Duration,
+    condition: impl Fn(&MetadataImage) -> bool,
+) {
+    let mut metadata = node.metadata.clone();
+    tokio::select! {
+        biased;
+        _ = metadata.wait_for(|it| condition(&it.image)) => {}
+        () = clock::sleep(limit) => {}
+    }
+}
+
+/// The numbers of registered and of active brokers.
+fn broker_counts(image: &MetadataImage) -> (usize, usize) {
+    let brokers = image.brokers.sorted();
+    (
+        brokers.len(),
+        brokers.iter().filter(|it| it.is_active()).count(),
+    )
+}
+
+/// If this node has both roles, the other voters probably have them too.
+fn are_peers_active(config: &BrokerConfig, image: &MetadataImage) -> bool {
+    let (registered, active) = broker_counts(image);
+    let mut voters = config.voters.iter().filter(|_| config.roles.controller);
+    registered == active && voters.all(|voter| image.brokers.is_active(NodeId(voter.id)))
+}
+
+/// The error for one or more messages, of which the log gets all.
+fn refuse_start(messages: &[String]) -> Fault {
+    let first = messages.first().map_or("", String::as_str);
+    if messages.len() == 1 {
+        return Fault::Declared(first.to_owned());
+    }
+    log_errors(messages);
+    Fault::Declared(format!("{first} (the log has further errors)"))
+}
+
+fn log_errors(messages: &[String]) {
+    for message in messages.iter().take(LINES_MAX + 1) {
+        error!("{message}");
+    }
+}

@@ -1,0 +1,153 @@
+//! `barnabas apply`: gives a running cluster the resources of a file, or shows the difference.
+//!
+//! - `read`: reads the state of the cluster.
+
+mod read;
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::Args;
+use kafka_protocol::protocol::Request;
+
+use super::output::{print_error, print_line};
+use super::sampling::sampler::Access;
+use super::tool::run_to_end;
+use crate::client::{Cluster, Target};
+use crate::declared::file;
+use crate::declared::plan::{Change, Plan, StoredPassword};
+use crate::declared::requests::{self, Failure, Mode, Sender};
+use crate::declared::resources::Resources;
+use crate::protocol::error::{ErrorCode, Refusal};
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Args)]
+pub(crate) struct ApplyArgs {
+    /// The YAML file with topics, users, ACLs and quotas.
+    file: PathBuf,
+    /// One or more brokers, separated by commas.
+    #[arg(long, value_name = "HOST:PORT", default_value = "localhost:9092")]
+    bootstrap_server: String,
+    /// A file with properties of the client, for TLS and SASL.
+    #[arg(long, value_name = "FILE")]
+    command_config: Option<String>,
+    /// Show the difference between the file and the cluster, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+/// Runs the command and returns its exit code.
+pub(crate) fn run(args: &ApplyArgs) -> ExitCode {
+    run_to_end(async {
+        let Err(errors) = Box::pin(apply(args)).await else {
+            return ExitCode::SUCCESS;
+        };
+        for error in errors {
+            print_error(format_args!("error: {error}"));
+        }
+        ExitCode::FAILURE
+    })
+}
+
+async fn apply(args: &ApplyArgs) -> Result<(), Vec<String>> {
+    let resources = file::read(&args.file, None)?;
+    let access = Access {
+        bootstrap_servers: &args.bootstrap_server,
+        command_config: args.command_config.as_deref(),
+        client_id: "barnabas-apply",
+        timeout: REQUEST_TIMEOUT,
+    };
+    let connected = Cluster::connect(access.options().map_err(|why| vec![why])?).await;
+    let mut remote = Remote(connected.map_err(|error| vec![error.to_string()])?);
+    let plan = remote.plan(&resources).await?;
+    for change in &plan.changes {
+        print_line(change);
+    }
+    for difference in &plan.kept {
+        print_line(format_args!("keep: {difference}"));
+    }
+    let mut refused = requests::send_changes(&mut remote, &plan.changes, Mode::Validate).await;
+    // A dry run needs only the permissions to describe.
+    refused.retain(|it| !(it.is_transient() || args.dry_run && is_denial(it)));
+    if !refused.is_empty() {
+        print_line("Nothing was changed.");
+        return Err(describe(&refused, &resources));
+    }
+    let summary = summary(&plan, args.dry_run);
+    if !args.dry_run {
+        remote.carry_out(plan, &resources).await?;
+    }
+    print_line(summary);
+    Ok(())
+}
+
+/// A cluster that is reached over the network.
+struct Remote(Cluster);
+
+impl Remote {
+    async fn plan(&mut self, resources: &Resources) -> Result<Plan, Vec<String>> {
+        let state = read::read_state(&mut self.0, resources).await;
+        Ok(Plan::new(resources, &state.map_err(|why| vec![why])?))
+    }
+
+    async fn carry_out(
+        &mut self,
+        mut plan: Plan,
+        resources: &Resources,
+    ) -> Result<(), Vec<String>> {
+        let mut retries = self.0.retries();
+        loop {
+            let failures = requests::send_changes(self, &plan.changes, Mode::Execute).await;
+            if failures.is_empty() {
+                return Ok(());
+            }
+            if !failures.iter().any(Failure::is_transient) || !retries.wait().await {
+                return Err(describe(&failures, resources));
+            }
+            plan = self.plan(resources).await?;
+        }
+    }
+}
+
+impl Sender for Remote {
+    async fn send<R: Request>(
+        &mut self,
+        request: &R,
+        version: i16,
+    ) -> Result<R::Response, Refusal> {
+        // Every broker forwards these requests, and this one then describes their results.
+        let response = self.0.call_once(Target::Any, request, version).await;
+        response.map_err(|error| match error.is_unreachable() {
+            true => Refusal::new(ErrorCode::NetworkException, error.to_string()),
+            false => Refusal::new(ErrorCode::InvalidRequest, error.to_string()),
+        })
+    }
+}
+
+fn is_denial(failure: &Failure) -> bool {
+    let codes = [
+        ErrorCode::TopicAuthorizationFailed,
+        ErrorCode::ClusterAuthorizationFailed,
+    ];
+    codes.contains(&failure.refusal.code)
+}
+
+fn describe(failures: &[Failure], resources: &Resources) -> Vec<String> {
+    failures.iter().map(|it| it.describe(resources)).collect()
+}
+
+fn summary(plan: &Plan, is_dry_run: bool) -> String {
+    let is_rewrite =
+        |it: &&Change| matches!(it, Change::SetPassword(_, _, StoredPassword::Unknown));
+    let rewrites = plan.changes.iter().filter(is_rewrite).count();
+    let (changes, kept) = (plan.changes.len() - rewrites, plan.kept.len());
+    let outcome = match is_dry_run {
+        true => "Dry run, nothing was changed.",
+        false => "Done.",
+    };
+    format!(
+        "{outcome} Changes: {changes}, rewritten passwords: {rewrites}, kept differences: {kept}."
+    )
+}
