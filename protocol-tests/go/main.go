@@ -2,6 +2,7 @@
 // kafka-go: client BOOTSTRAP kafka-go-member TOPIC GROUP; a large group: see scale.go
 // Load on a cluster: client BOOTSTRAP load TOPIC PARTITIONS
 // A consumer in a rack: client BOOTSTRAP rack TOPIC RACK RECHECK
+// Injected faults: client BOOTSTRAP faults
 // Logins with SASL: client BOOTSTRAP logins TOKEN_URL AUTHORITY
 // python/story.py defines the records, python/kafka_python_client.py describes the tasks.
 package main
@@ -77,6 +78,8 @@ func main() {
 		write(ctx, bootstrap)
 	case "transactions":
 		transactions(ctx, bootstrap, os.Args[3])
+	case "faults":
+		injectedFaults(ctx, bootstrap)
 	default:
 		read(ctx, bootstrap, os.Args[3:])
 	}

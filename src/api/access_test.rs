@@ -16,6 +16,7 @@ use super::access_cases_test::{
 use super::context::{BrokerServices, NodeServices};
 use super::controller::{ActiveController, ControllerServices};
 use super::definition::find_api;
+use super::faults::RequestControls;
 use super::state::client_metrics::ClientMetrics;
 use super::state::fetch_session::FetchSessionCache;
 use super::table::APIS;
@@ -87,8 +88,9 @@ const EVERYTHING: &[&str] = &[
 
 /// A broker with the topics `t` and `u`, the group `g`, the transactional id `x` and the delegation
 /// token `k` of another user, and its controller.
-struct TestBroker {
+pub(super) struct TestBroker {
     metadata: watch::Sender<PublishedImage>,
+    services: Arc<BrokerServices>,
     dispatcher: ApiDispatcher,
     session: Arc<Session>,
     controller: ApiDispatcher,
@@ -103,6 +105,13 @@ impl TestBroker {
         let committed = broker.send(&offset_commit()).await;
         assert_eq!(committed.topics[0].partitions[0].error_code, 0);
         broker.set_acls(allowed, &[]);
+        broker
+    }
+
+    /// Starts a broker without ACLs that injects faults.
+    pub(super) async fn controlled(controls: Arc<RequestControls>) -> Self {
+        let mut broker = Self::with(None, Vec::new()).await;
+        broker.dispatcher = ApiDispatcher::for_controlled_broker(&broker.services, controls);
         broker
     }
 
@@ -193,10 +202,12 @@ impl TestBroker {
             declared_topics: Default::default(),
             client_metrics: ClientMetrics::new(metadata.subscribe(), false, 0),
         };
+        let services = Arc::new(services);
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 9092));
         Self {
             metadata,
-            dispatcher: ApiDispatcher::for_broker(&Arc::new(services)),
+            dispatcher: ApiDispatcher::for_broker(&services),
+            services,
             controller: ApiDispatcher::Controller(controller),
             session: Arc::new(Session {
                 // Requests for delegation tokens need a listener with authentication.
@@ -222,14 +233,14 @@ impl TestBroker {
         self.send_version(request, api.max).await
     }
 
-    async fn send_version<R: Request>(&self, request: &R, version: i16) -> R::Response {
+    pub(super) async fn send_version<R: Request>(&self, request: &R, version: i16) -> R::Response {
         let frame = request_frame(request, version);
         let response = self.call(frame).await.expect("a response");
         decode_response::<R>(response, version)
     }
 
     /// Returns the frame of the response; `None` if the connection is closed or gets none.
-    async fn call(&self, frame: Bytes) -> Option<Bytes> {
+    pub(super) async fn call(&self, frame: Bytes) -> Option<Bytes> {
         let api = find_api(APIS, frame.clone().get_i16()).unwrap();
         let dispatcher = match api.handlers.broker {
             Some(_) => &self.dispatcher,

@@ -9,6 +9,7 @@ use kafka_protocol::protocol::Request;
 
 use super::context::RequestContext;
 use super::controller::ControllerContext;
+use super::faults::ClientApi;
 use super::serve::{ReceivedRequest, ReplyFuture};
 use crate::protocol::chunk::Chunks;
 use crate::protocol::error::Refusal;
@@ -88,6 +89,8 @@ pub(super) type Handler<C> = fn(C, ReceivedRequest) -> ReplyFuture;
 pub(super) struct Handlers {
     pub(super) broker: Option<Handler<RequestContext>>,
     pub(super) controller: Option<Handler<ControllerContext>>,
+    /// The broker's handler once more, for injected faults; `None` if the API is exempt from them.
+    pub(super) of_clients: Option<ClientApi>,
     /// Whether the controller executes the request when it arrives in an Envelope.
     pub(super) is_forwarded: bool,
 }

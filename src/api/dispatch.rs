@@ -11,7 +11,8 @@ use super::context::{NodeContext, NodeServices, RequestContext};
 use super::controller::{ControllerContext, ControllerServices, RequestOrigin};
 use super::data::simple_fetch::fetch_immediately;
 use super::data::simple_produce::produce_immediately;
-use super::definition::{API_VERSIONS_KEY, Api, METADATA_KEY, find_api};
+use super::definition::{API_VERSIONS_KEY, Api, Handler, METADATA_KEY, find_api};
+use super::faults::{self, RequestControls};
 use super::serve::{EncodeResponse, ReceivedRequest, ReplyFuture, RequestFacts};
 use super::text::to_str_bytes;
 use super::throttle::ClientThrottle;
@@ -34,9 +35,40 @@ pub(super) fn call_broker(
     session: &Arc<Session>,
     frame: Bytes,
 ) -> ReplyFuture {
-    let select = |api: &Api| Some((api.key, api.handlers.broker?));
+    enter_broker(apis, handles, session, frame, |_, handler, ctx, call| {
+        handler(ctx, call)
+    })
+}
+
+/// Like [`call_broker`], with injected faults and a journal for the requests of clients.
+pub(super) fn call_controlled_broker(
+    apis: &[Api],
+    (handles, controls): (&BrokerHandles, &Arc<RequestControls>),
+    session: &Arc<Session>,
+    frame: Bytes,
+) -> ReplyFuture {
+    enter_broker(apis, handles, session, frame, |api, handler, ctx, call| {
+        // The nodes of `barnabas dev` have a listener of their own for each other.
+        let endpoints = &ctx.node.options.startup_config().endpoints;
+        let is_exempt = *session.listener == *endpoints.inter_broker
+            || api.is_between_nodes(session.kind, ctx.version);
+        match api.handlers.of_clients.filter(|_| !is_exempt) {
+            Some(api) => faults::intercept(controls, api, ctx, call, handler),
+            None => handler(ctx, call),
+        }
+    })
+}
+
+fn enter_broker<'a>(
+    apis: &'a [Api],
+    handles: &BrokerHandles,
+    session: &Arc<Session>,
+    frame: Bytes,
+    execute: impl FnOnce(&Api, Handler<RequestContext>, RequestContext, ReceivedRequest) -> ReplyFuture,
+) -> ReplyFuture {
+    let select = |api: &'a Api| Some((api, api.handlers.broker?));
     let WorkerServices { broker, node } = handles.services();
-    let ((key, handler), common, call) = match accept_request(
+    let ((api, handler), common, call) = match accept_request(
         apis,
         (node.clone(), handles.metadata()),
         session,
@@ -47,11 +79,11 @@ pub(super) fn call_broker(
         Ok(accepted) => accepted,
         Err(reply) => return Box::pin(std::future::ready(reply)),
     };
-    if ![METADATA_KEY, API_VERSIONS_KEY].contains(&key) {
+    if ![METADATA_KEY, API_VERSIONS_KEY].contains(&api.key) {
         broker.reachability.request_received(session);
     }
     let broker = broker.clone();
-    handler(RequestContext { broker, common }, call)
+    execute(api, handler, RequestContext { broker, common }, call)
 }
 
 /// Executes leading Produce or Fetch requests of the simple form, and returns the bytes of their
@@ -150,13 +182,13 @@ pub(super) fn call_controller(
 }
 
 /// Reads the header of a request and selects the handler of its API; an error is the final reply.
-fn accept_request<H>(
-    apis: &[Api],
+fn accept_request<'a, H>(
+    apis: &'a [Api],
     (node, metadata): (WorkerRef<Arc<NodeServices>>, WorkerRef<PublishedImage>),
     session: &Arc<Session>,
     origin: &RequestOrigin,
     mut frame: Bytes,
-    select: impl FnOnce(&Api) -> Option<H>,
+    select: impl FnOnce(&'a Api) -> Option<H>,
 ) -> Result<(H, NodeContext, ReceivedRequest), Result<EncodedReply, CloseConnection>> {
     let close = |cause, client_id| Err(Err(CloseConnection { cause, client_id }));
     let Some(prefix) = RequestPrefix::parse(&frame) else {

@@ -30,6 +30,7 @@
 //! - `state`: what the broker keeps between requests.
 //! - `access`: what clients may do.
 //! - `throttle`: holds up clients that exceed their quotas.
+//! - `faults`: injected faults and the journal of requests, only under `barnabas dev`.
 //! - `auto_creation`: creates missing topics.
 //! - `refusals`: error responses that several APIs create in the same way.
 //! - `errors`: Kafka's error codes for the faults of logs and partitions.
@@ -46,6 +47,7 @@ mod definition;
 mod dispatch;
 mod envelope;
 pub(crate) mod errors;
+pub(crate) mod faults;
 mod forward;
 mod groups;
 mod local_client;
@@ -69,6 +71,8 @@ mod workers;
 mod access_cases_test;
 #[cfg(test)]
 mod access_test;
+#[cfg(test)]
+mod faults_test;
 
 pub(crate) use self::local_client::LocalClient;
-pub(crate) use self::service::{ApiDispatcher, LocalDispatcher};
+pub(crate) use self::service::{ApiDispatcher, LocalDispatcher, new_request_controls};

@@ -208,7 +208,10 @@ impl Execution {
     }
 
     /// Encodes the result of the handler, now or once it is ready.
-    pub(super) fn finish<R, T>(mut self, reply: Reply<T>) -> Result<EncodedReply, CloseConnection>
+    pub(super) fn finish<R: ?Sized, T>(
+        mut self,
+        reply: Reply<T>,
+    ) -> Result<EncodedReply, CloseConnection>
     where
         T: EncodeResponse + ThrottledResponse + ResponseErrors,
     {
@@ -243,6 +246,11 @@ impl Execution {
         })
     }
 
+    /// Executes `work` as a part of the request.
+    pub(super) async fn run<O>(&mut self, mut work: BoxFuture<'_, O>) -> O {
+        poll_fn(|cx| self.poll(work.as_mut(), cx)).await
+    }
+
     /// Executes the request until it is complete or has to wait.
     fn poll<F>(&mut self, work: Pin<&mut F>, cx: &mut Context<'_>) -> Poll<F::Output>
     where
@@ -273,7 +281,7 @@ impl Execution {
     }
 
     /// Ends the request, whatever its outcome. Returns the frame of its response, if it has one.
-    fn end<R, T>(mut self, mut response: Option<T>) -> Result<Chunks, CloseConnection>
+    fn end<R: ?Sized, T>(mut self, mut response: Option<T>) -> Result<Chunks, CloseConnection>
     where
         T: EncodeResponse + ThrottledResponse + ResponseErrors,
     {
@@ -325,7 +333,7 @@ pub(super) async fn response_bytes(reply: ReplyFuture) -> Result<Bytes, String> 
 }
 
 /// The name of an API: the name of its request type without the suffix "Request".
-fn api_name<R>() -> &'static str {
+fn api_name<R: ?Sized>() -> &'static str {
     let name = std::any::type_name::<R>();
     let name = name.rsplit("::").next().unwrap_or(name);
     name.strip_suffix("Request").unwrap_or(name)

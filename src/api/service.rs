@@ -8,7 +8,11 @@ use futures_util::future::BoxFuture;
 use super::context::{BrokerServices, NodeServices};
 use super::controller::{ControllerServices, RequestOrigin};
 use super::definition::find_api;
-use super::dispatch::{call_broker, call_broker_immediately, call_controller};
+use super::dispatch::{
+    call_broker, call_broker_immediately, call_controlled_broker, call_controller,
+};
+use super::faults::RequestControls;
+use super::faults::selection::ApiCatalog;
 use super::serve::{self, ReplyFuture};
 use super::table::APIS;
 use super::workers::BrokerHandles;
@@ -24,6 +28,8 @@ use crate::security::session::{ListenerKind, Session};
 /// Passes each request to the handler of its API in one role of the node.
 pub(crate) enum ApiDispatcher {
     Broker(BrokerHandles),
+    /// A broker of `barnabas dev`, with injected faults and a journal.
+    ControlledBroker(BrokerHandles, Arc<RequestControls>),
     Controller(Arc<ControllerServices>),
 }
 
@@ -32,9 +38,16 @@ impl ApiDispatcher {
         Self::Broker(BrokerHandles::new(broker))
     }
 
+    pub(crate) fn for_controlled_broker(
+        broker: &Arc<BrokerServices>,
+        controls: Arc<RequestControls>,
+    ) -> Self {
+        Self::ControlledBroker(BrokerHandles::new(broker), controls)
+    }
+
     fn node(&self) -> &NodeServices {
         match self {
-            Self::Broker(broker) => &broker.services().node,
+            Self::Broker(broker) | Self::ControlledBroker(broker, _) => &broker.services().node,
             Self::Controller(controller) => &controller.node,
         }
     }
@@ -53,6 +66,9 @@ impl Service for ApiDispatcher {
     fn call(&self, session: &Arc<Session>, frame: Bytes) -> ReplyFuture {
         match self {
             Self::Broker(broker) => call_broker(APIS, broker, session, frame),
+            Self::ControlledBroker(broker, controls) => {
+                call_controlled_broker(APIS, (broker, controls), session, frame)
+            }
             Self::Controller(controller) => {
                 call_controller(APIS, controller, session, RequestOrigin::Connection, frame)
             }
@@ -69,7 +85,8 @@ impl Service for ApiDispatcher {
             Self::Broker(broker) => {
                 call_broker_immediately(APIS, broker, session, received, replies)
             }
-            Self::Controller(_) => None,
+            // Requests that are executed in the read buffer would bypass rules and journal.
+            Self::ControlledBroker(..) | Self::Controller(_) => None,
         }
     }
 
@@ -80,6 +97,13 @@ impl Service for ApiDispatcher {
         header::strip_request_header(&mut frame, (api.is_flexible)(prefix.api_version)).ok()?;
         (api.refuse)(prefix, &frame, refusal)
     }
+}
+
+/// Creates the rules and the journal for the nodes of one process.
+pub(crate) fn new_request_controls() -> Arc<RequestControls> {
+    let apis = APIS.iter();
+    let apis = apis.map(|api| (api.name(), api.handlers.of_clients.map(|it| it.parts)));
+    Arc::new(RequestControls::new(ApiCatalog::new(apis)))
 }
 
 /// Passes the requests of this node to the handlers of its own controller.

@@ -31,6 +31,7 @@ use kafka_protocol::protocol::HeaderVersion;
 use super::context::NodeContext;
 use super::controller::ControllerContext;
 use super::definition::{Api, Handlers, Pipelining};
+use super::faults::{self, ClientApi, Injectable};
 use super::serve::{self, Reply};
 use super::{
     admin, cluster, data, envelope, forward, groups, security, telemetry, transactions, versions,
@@ -61,25 +62,49 @@ macro_rules! apis {
 /// Assigns handlers to roles. Of two handlers, the first is that of the broker.
 macro_rules! handlers {
     ($request:ident, Broker, $handler:path) => {
-        handlers!(@ handler!($handler), None, false)
+        handlers!(@ handler!($handler), None, of_clients!($request, $handler), false)
     };
     ($request:ident, Controller, $handler:path) => {
-        handlers!(@ None, handler!($handler), false)
+        handlers!(@ None, handler!($handler), None, false)
     };
     ($request:ident, Both, $handler:path) => {
         handlers!($request, Both, $handler, $handler)
     };
     ($request:ident, Both, $broker:path, $controller:path) => {
-        handlers!(@ handler!($broker), handler!($controller), false)
+        handlers!(@ handler!($broker), handler!($controller), of_clients!($request, $broker), false)
     };
     ($request:ident, Forwarded, $controller:path) => {
         handlers!($request, Forwarded, forward::forward::<$request>, $controller)
     };
     ($request:ident, Forwarded, $broker:path, $controller:path) => {
-        handlers!(@ handler!($broker), handler!($controller), true)
+        handlers!(@ handler!($broker), handler!($controller), of_clients!($request, $broker), true)
     };
-    (@ $broker:expr, $controller:expr, $is_forwarded:literal) => {
-        Handlers { broker: $broker, controller: $controller, is_forwarded: $is_forwarded }
+    (@ $broker:expr, $controller:expr, $of_clients:expr, $is_forwarded:literal) => {
+        Handlers {
+            broker: $broker,
+            controller: $controller,
+            of_clients: $of_clients,
+            is_forwarded: $is_forwarded,
+        }
+    };
+}
+
+/// Faults reach neither a login, which `net` performs, nor the markers of transactions.
+macro_rules! of_clients {
+    (SaslAuthenticateRequest, $handler:path) => {
+        None
+    };
+    (SaslHandshakeRequest, $handler:path) => {
+        None
+    };
+    (WriteTxnMarkersRequest, $handler:path) => {
+        None
+    };
+    ($request:ident, $handler:path) => {
+        Some(ClientApi {
+            parts: <$request as Injectable>::PARTS,
+            decode: |body, version| faults::decode(body, version, $handler),
+        })
     };
 }
 
@@ -205,7 +230,7 @@ async fn open_envelope(
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use bytes::Bytes;
     use kafka_protocol::protocol::Decodable;
 
@@ -250,7 +275,7 @@ mod tests {
 
     /// Pseudo-random bytes from 0 to 2. They often decode as requests, since they are short counts,
     /// short strings and nulls.
-    fn small_bytes(seed: u64) -> Vec<u8> {
+    pub(in crate::api) fn small_bytes(seed: u64) -> Vec<u8> {
         const CHOICE: [u8; 8] = [0, 0, 0, 0, 1, 1, 2, 2];
         let mut state = seed;
         let next = || {

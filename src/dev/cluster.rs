@@ -18,6 +18,8 @@ use super::data_dir::{self, DataDir, DataLocation};
 use super::node::{DevNode, NodeState, NotRunning};
 use super::options::CLIENT_LISTENER;
 use super::ports::Ports;
+use crate::api::faults::RequestControls;
+use crate::api::new_request_controls;
 use crate::api::state::advertised::{AdvertisedAddresses, HostAndPorts};
 use crate::base::{NodeId, ProducerId};
 use crate::config::BrokerConfig;
@@ -63,6 +65,7 @@ pub(super) enum StopMode {
 pub(crate) struct Cluster {
     pub(super) ports: Ports,
     pub(super) advertised: Arc<AdvertisedAddresses>,
+    pub(super) requests: Arc<RequestControls>,
     configs: BTreeMap<NodeId, BrokerConfig>,
     data: Arc<DataDir>,
     /// The last start of each node.
@@ -92,6 +95,7 @@ impl Cluster {
         };
         Ok(Arc::new(Self {
             advertised: Arc::new(AdvertisedAddresses::new(CLIENT_LISTENER, addresses)),
+            requests: new_request_controls(),
             ports,
             configs,
             data: Arc::new(data),
@@ -106,6 +110,7 @@ impl Cluster {
         DevParts {
             first_producer_id: ProducerId(i64::from(self.data.resets()) * PRODUCER_IDS_PER_RESET),
             advertised: self.advertised.clone(),
+            requests: self.requests.clone(),
         }
     }
 
@@ -192,6 +197,7 @@ impl Cluster {
         self.data.check_marks()?;
         info!("resetting the cluster");
         self.crash_all().await;
+        self.requests.clear();
         self.data.reset().await?;
         let started = self.start().await;
         if started.is_err() {

@@ -25,6 +25,11 @@ macro_rules! error_codes {
                 match code { $($code => Some(Self::$variant),)* _ => None }
             }
 
+            /// Returns the error code that has this name in Kafka.
+            pub(crate) fn from_name(name: &str) -> Option<Self> {
+                [$(Self::$variant),*].into_iter().find(|code| code.name() == name)
+            }
+
             /// Kafka's name for this error code, such as UNKNOWN_TOPIC_OR_PARTITION.
             pub(crate) const fn name(self) -> &'static str {
                 match self { $(Self::$variant => $name,)* }

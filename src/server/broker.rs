@@ -164,7 +164,10 @@ impl Broker {
             ),
         };
         let services = Arc::new(services);
-        let dispatcher = ApiDispatcher::for_broker(&services);
+        let dispatcher = match &node.dev {
+            Some(dev) => ApiDispatcher::for_controlled_broker(&services, dev.requests.clone()),
+            None => ApiDispatcher::for_broker(&services),
+        };
         listeners.serve(dispatcher, node, &listener_tasks);
         node.view.broker.set(services);
         Ok(Self {

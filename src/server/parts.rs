@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use super::authentication::NodeSasl;
 use super::credentials::UsersOnDisk;
 use crate::api::context::NodeServices;
+use crate::api::faults::RequestControls;
 use crate::api::state::advertised::AdvertisedAddresses;
 use crate::api::stats::RequestStats;
 use crate::base::{LockId, NodeId, ProducerId, Uuid};
@@ -24,6 +25,7 @@ pub(crate) struct DevParts {
     /// The first producer id of a new cluster.
     pub(crate) first_producer_id: ProducerId,
     pub(crate) advertised: Arc<AdvertisedAddresses>,
+    pub(crate) requests: Arc<RequestControls>,
 }
 
 pub(super) struct NodeParts {

@@ -47,6 +47,7 @@ const SHARES: &[(&str, Share)] = &[
     ("clients_keep_to_their_quotas", Share::None),
     ("the_metrics_of_librdkafka_and_franz_go_appear_and_end", Share::None),
     ("kcat_returns_every_byte", Share::None),
+    ("librdkafka_meets_each_fault", Share::None),
     ("clients_log_in::sessions", Share::None),
     ("protocol::containers", Share::None),
     ("kubernetes_example_forms_a_cluster", Share::None),

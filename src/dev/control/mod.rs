@@ -6,12 +6,16 @@
 //! - `json`: the bodies of requests and responses.
 //! - `error`: the errors of all routes.
 //! - `nodes`: lists, stops and starts nodes, and sets their addresses.
+//! - `faults`: the rules for the requests of clients.
+//! - `requests`: the journal of these requests.
 //! - `reset`: returns to the declared resources.
 
 mod error;
+mod faults;
 mod guard;
 mod json;
 mod nodes;
+mod requests;
 mod reset;
 mod route;
 mod server;

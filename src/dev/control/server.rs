@@ -12,7 +12,7 @@ use axum::middleware::{from_fn_with_state, map_request};
 
 use super::error::ApiError;
 use super::route::Route;
-use super::{guard, nodes, reset};
+use super::{faults, guard, nodes, requests, reset};
 use crate::config::listeners::HttpAddress;
 use crate::dev::cluster::Cluster;
 use crate::http::HttpServer;
@@ -25,7 +25,9 @@ const OPENAPI: &str = include_str!("../../../docs/control-api.json");
 fn routes() -> Vec<Route> {
     let document = async || ([(CONTENT_TYPE, "application/json")], OPENAPI);
     let mut routes = vec![Route::new(Method::GET, "/openapi.json", document)];
+    routes.extend(faults::routes());
     routes.extend(nodes::routes());
+    routes.extend(requests::routes());
     routes.extend(reset::routes());
     routes
 }

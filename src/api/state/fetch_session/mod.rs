@@ -6,6 +6,7 @@
 //! session is evicted only when a new one needs its slot (org.apache.kafka.server.FetchSession,
 //! FetchManager).
 
+mod contents;
 pub(in crate::api) mod parked;
 pub(in crate::api) mod requested;
 
@@ -224,7 +225,7 @@ impl FetchSessionCache {
         Ok(FetchContext::new(partitions, session_use))
     }
 
-    fn close(&self, id: i32) {
+    pub(in crate::api) fn close(&self, id: i32) {
         if id != NO_SESSION {
             // The partitions of a large session are released without the lock of the cache.
             let closed = self.sessions.write().remove(&id);

@@ -65,6 +65,10 @@ impl<T> Parked<T> {
         }
     }
 
+    pub(super) fn values(&self) -> impl Iterator<Item = &T> {
+        self.partitions.values().map(|(partition, _)| partition)
+    }
+
     pub(super) fn take(&mut self, rank: u64) -> Option<(u64, T)> {
         Some((rank, self.partitions.remove(&rank)?.0))
     }

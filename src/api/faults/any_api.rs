@@ -1,0 +1,176 @@
+//! Requests and responses of all APIs behind one type each, so that the binary has the code of
+//! `intercept` once and not for each API.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use kafka_protocol::messages::FetchRequest;
+use kafka_protocol::protocol::Decodable;
+
+use super::injection::{Amend, Failure, Injectable, Injection};
+use super::selection::{Part, PartKinds};
+use crate::api::context::RequestContext;
+use crate::api::response_errors::ResponseErrors;
+use crate::api::serve::{EncodeResponse, Reply};
+use crate::api::throttle::ThrottledResponse;
+use crate::protocol::chunk::Chunks;
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::fetch::FetchResponseFrame;
+use crate::protocol::request;
+
+/// What the table of APIs has for one that clients send.
+#[derive(Clone, Copy)]
+pub(in crate::api) struct ClientApi {
+    pub(in crate::api) parts: PartKinds,
+    /// Returns `None` for a malformed body.
+    pub(in crate::api) decode: fn(&Bytes, i16) -> Option<Box<dyn AnyRequest>>,
+}
+
+/// A decoded request with its handler.
+pub(in crate::api) trait AnyRequest: Send + Sync {
+    fn parts(&mut self, ctx: &RequestContext) -> Vec<Part>;
+    fn can_fail(&self, ctx: &RequestContext, parts: &[Part], code: ErrorCode) -> bool;
+    fn expects_response(&self) -> bool;
+    fn is_replication(&self) -> bool;
+    fn as_fetch(&self) -> Option<&FetchRequest>;
+    /// Executes the parts that `failure` does not hit.
+    fn execute(
+        self: Box<Self>,
+        ctx: RequestContext,
+        failure: Option<&Failure>,
+    ) -> BoxFuture<'static, Reply<AnyResponse>>;
+}
+
+type Handling<T> = BoxFuture<'static, Result<Reply<T>, Refusal>>;
+type Handler<R, T> = Box<dyn FnOnce(RequestContext, Arc<R>) -> Handling<T> + Send + Sync>;
+
+struct Decoded<R: Injectable> {
+    request: R,
+    handler: Handler<R, R::Response>,
+}
+
+pub(in crate::api) fn decode<R, D, F>(
+    body: &Bytes,
+    version: i16,
+    handler: impl FnOnce(D, Arc<R>) -> F + Send + Sync + 'static,
+) -> Option<Box<dyn AnyRequest>>
+where
+    R: Decodable + Injectable<Response: Response>,
+    D: From<RequestContext>,
+    F: Future<Output = Result<Reply<R::Response>, Refusal>> + Send + 'static,
+{
+    Some(Box::new(Decoded::<R> {
+        request: request::decode(body, version).ok()?,
+        handler: Box::new(|ctx, request| Box::pin(handler(ctx.into(), request))),
+    }))
+}
+
+impl<R: Injectable<Response: Response>> AnyRequest for Decoded<R> {
+    fn parts(&mut self, ctx: &RequestContext) -> Vec<Part> {
+        let mut parts = Vec::new();
+        self.request.retain_parts(ctx, &mut |part| {
+            parts.push(part);
+            true
+        });
+        parts
+    }
+
+    fn can_fail(&self, ctx: &RequestContext, parts: &[Part], code: ErrorCode) -> bool {
+        self.request.can_fail(ctx, parts, code)
+    }
+
+    fn expects_response(&self) -> bool {
+        self.request.expects_response()
+    }
+
+    fn is_replication(&self) -> bool {
+        self.request.is_replication()
+    }
+
+    fn as_fetch(&self) -> Option<&FetchRequest> {
+        (&self.request as &dyn Any).downcast_ref()
+    }
+
+    fn execute(
+        self: Box<Self>,
+        ctx: RequestContext,
+        failure: Option<&Failure>,
+    ) -> BoxFuture<'static, Reply<AnyResponse>> {
+        let (request, amend) = match failure {
+            None => (self.request, None),
+            Some(failure) => match self.request.inject(&ctx, failure) {
+                Injection::Whole(response) => {
+                    return Box::pin(std::future::ready(Reply::Now(erase(response, None))));
+                }
+                Injection::Partly(rest, amend) => (rest, Some(amend)),
+            },
+        };
+        let (request, version) = (Arc::new(request), ctx.version);
+        let handling = (self.handler)(ctx, request.clone());
+        Box::pin(handling.map(move |handled| match handled {
+            Err(refusal) => Reply::Now(erase(request.refuse(version, &refusal), amend)),
+            Ok(Reply::Now(response)) => Reply::Now(erase(response, amend)),
+            Ok(Reply::Pending(response)) => Reply::Pending(erase_later(response, amend)),
+            Ok(Reply::PendingInOrder(response)) => {
+                Reply::PendingInOrder(erase_later(response, amend))
+            }
+            Ok(Reply::NoResponse) => Reply::NoResponse,
+            Ok(Reply::CloseConnection(cause)) => Reply::CloseConnection(cause),
+        }))
+    }
+}
+
+fn erase<T: Response>(mut response: T, amend: Option<Amend<T>>) -> AnyResponse {
+    if let Some(amend) = amend {
+        amend(&mut response);
+    }
+    AnyResponse(Box::new(response))
+}
+
+fn erase_later<T: Response>(
+    response: BoxFuture<'static, T>,
+    amend: Option<Amend<T>>,
+) -> BoxFuture<'static, AnyResponse> {
+    Box::pin(async { erase(response.await, amend) })
+}
+
+pub(in crate::api) trait Response:
+    Any + Send + ThrottledResponse + ResponseErrors
+{
+    fn encode_boxed(self: Box<Self>, correlation_id: i32, version: i16) -> anyhow::Result<Chunks>;
+}
+
+impl<T: EncodeResponse + ThrottledResponse + ResponseErrors> Response for T {
+    fn encode_boxed(self: Box<Self>, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
+        (*self).encode_frame(correlation_id, version)
+    }
+}
+
+pub(in crate::api) struct AnyResponse(Box<dyn Response>);
+
+impl AnyResponse {
+    pub(super) fn as_fetch(&mut self) -> Option<&mut FetchResponseFrame> {
+        (&mut *self.0 as &mut dyn Any).downcast_mut()
+    }
+}
+
+impl EncodeResponse for AnyResponse {
+    fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
+        self.0.encode_boxed(correlation_id, version)
+    }
+}
+
+impl ThrottledResponse for AnyResponse {
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        self.0.throttle_time_ms()
+    }
+}
+
+impl ResponseErrors for AnyResponse {
+    fn visit_errors(&self, visit: &mut dyn FnMut(i16)) {
+        self.0.visit_errors(visit);
+    }
+}

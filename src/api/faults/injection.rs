@@ -1,0 +1,164 @@
+//! How an error enters the response of an API: which parts of a request fail, and what remains to
+//! be executed.
+
+use super::selection::{Match, Part, PartKinds};
+use crate::api::context::RequestContext;
+use crate::api::response_errors::ResponseErrors;
+use crate::api::serve::Refuse;
+use crate::base::TopicId;
+use crate::protocol::error::{ErrorCode, Refusal};
+
+/// A request of clients, into which errors can be injected. By default it fails as a whole.
+pub(in crate::api) trait Injectable:
+    Refuse<Response: ResponseErrors> + Send + Sync + Sized + 'static
+{
+    const PARTS: PartKinds = &[];
+
+    /// Calls `keep` with each part. A request that lists its parts removes those that are not kept.
+    fn retain_parts(&mut self, _ctx: &RequestContext, _keep: Keep<'_>) {}
+
+    /// Whether the response has a place for an error. That of an empty list often has none.
+    fn can_fail(&self, ctx: &RequestContext, _parts: &[Part], code: ErrorCode) -> bool {
+        let mut has_error = false;
+        let response = self.refuse(ctx.version, &code.into());
+        response.visit_errors(&mut |_| has_error = true);
+        has_error
+    }
+
+    fn inject(self, ctx: &RequestContext, failure: &Failure) -> Injection<Self> {
+        Injection::Whole(self.refuse(ctx.version, &failure.refusal()))
+    }
+}
+
+pub(in crate::api) type Keep<'a> = &'a mut dyn FnMut(Part) -> bool;
+
+pub(in crate::api) enum Injection<R: Refuse> {
+    /// Nothing is executed.
+    Whole(R::Response),
+    /// This request is executed, and the function adds the errors to its response.
+    Partly(R, Amend<R::Response>),
+}
+
+pub(in crate::api) type Amend<T> = Box<dyn FnOnce(&mut T) + Send>;
+
+/// An error for the parts that a rule selects.
+#[derive(Clone)]
+pub(in crate::api) struct Failure {
+    pub(super) code: ErrorCode,
+    pub(super) selection: Match,
+}
+
+impl Failure {
+    pub(super) fn refusal(&self) -> Refusal {
+        self.code.into()
+    }
+
+    pub(super) fn hits(&self, part: &Part) -> bool {
+        self.selection.fits_part(part)
+    }
+
+    /// Whether the error belongs to partitions, in a response that also has a place for the whole
+    /// group or request. Clients understand some errors in only one of these places.
+    pub(super) fn is_for_partitions(&self) -> bool {
+        let is_selected = self.selection.topic.is_some() || self.selection.partition.is_some();
+        PARTITION_ERRORS.contains(&self.code) || (is_selected && !WHOLE_ERRORS.contains(&self.code))
+    }
+}
+
+const PARTITION_ERRORS: &[ErrorCode] = &[
+    ErrorCode::UnknownTopicOrPartition,
+    ErrorCode::TopicAuthorizationFailed,
+    ErrorCode::UnstableOffsetCommit,
+    ErrorCode::GroupSubscribedToTopic,
+    ErrorCode::ElectionNotNeeded,
+    ErrorCode::PreferredLeaderNotAvailable,
+    ErrorCode::EligibleLeadersNotAvailable,
+    ErrorCode::InvalidReplicaAssignment,
+    ErrorCode::NoReassignmentInProgress,
+];
+
+const WHOLE_ERRORS: &[ErrorCode] = &[
+    ErrorCode::CoordinatorLoadInProgress,
+    ErrorCode::CoordinatorNotAvailable,
+    ErrorCode::NotCoordinator,
+    ErrorCode::GroupAuthorizationFailed,
+    ErrorCode::GroupIdNotFound,
+    ErrorCode::InvalidGroupId,
+    ErrorCode::NonEmptyGroup,
+    ErrorCode::StaleMemberEpoch,
+    ErrorCode::UnknownMemberId,
+    ErrorCode::ClusterAuthorizationFailed,
+    ErrorCode::NotController,
+];
+
+/// Divides a request into the parts that fail and the rest, which is `None` if all fail.
+pub(super) fn divide<R: Injectable + Clone>(
+    mut request: R,
+    ctx: &RequestContext,
+    failure: &Failure,
+) -> (R, Option<R>) {
+    let (mut rest, mut has_rest) = (request.clone(), false);
+    rest.retain_parts(ctx, &mut |part| {
+        let is_kept = !failure.hits(&part);
+        has_rest |= is_kept;
+        is_kept
+    });
+    request.retain_parts(ctx, &mut |part| failure.hits(&part));
+    (request, has_rest.then_some(rest))
+}
+
+/// Refuses the parts that fail, and executes the rest. `merge` adds the refusal to the response.
+pub(super) fn refuse_parts<R: Injectable<Response: Send> + Clone>(
+    request: R,
+    ctx: &RequestContext,
+    failure: &Failure,
+    merge: fn(&mut R::Response, R::Response),
+) -> Injection<R> {
+    let (failed, rest) = divide(request, ctx, failure);
+    let refused = failed.refuse(ctx.version, &failure.refusal());
+    match rest {
+        Some(rest) => Injection::Partly(rest, Box::new(move |served| merge(served, refused))),
+        None => Injection::Whole(refused),
+    }
+}
+
+/// Retains the partitions of a topic, and returns whether the topic stays in its request.
+pub(super) fn retain_partitions<P>(
+    topic: Part,
+    partitions: &mut Vec<P>,
+    index: fn(&P) -> i32,
+    keep: Keep<'_>,
+) -> bool {
+    if partitions.is_empty() {
+        return keep(topic);
+    }
+    partitions.retain(|it| keep(topic.with_partition(index(it))));
+    !partitions.is_empty()
+}
+
+/// Adds the topics of a refusal to those of a response. Clients keep only one entry of a topic.
+pub(super) fn merge_topics<T, P>(
+    served: &mut Vec<T>,
+    refused: Vec<T>,
+    is_same: fn(&T, &T) -> bool,
+    partitions: fn(&mut T) -> &mut Vec<P>,
+) {
+    for mut topic in refused {
+        match served.iter_mut().find(|it| is_same(it, &topic)) {
+            Some(same) => partitions(same).append(partitions(&mut topic)),
+            None => served.push(topic),
+        }
+    }
+}
+
+/// The part for a topic that a request names by its id, or else by its name.
+pub(super) fn topic_part(ctx: &RequestContext, above: &Part, id: uuid::Uuid, name: &str) -> Part {
+    if id.is_nil() {
+        return above.with_topic(name);
+    }
+    let topic = ctx.image().topics.topic_by_id(TopicId(id.into()));
+    Part {
+        topic: topic.map(|topic| topic.name.clone()),
+        ..above.clone()
+    }
+}

@@ -1,0 +1,241 @@
+//! Executes the request of a client under the rules, and writes it into the journal.
+//!
+//! | effect | what happens |
+//! |---|---|
+//! | delay | The request waits before it is executed, and the later ones of its connection with it. |
+//! | disconnect | The connection is closed after the earlier responses. No later request is executed. |
+//! | error | The hit parts are not executed. With acks=0 the connection is closed, as in Kafka. |
+//! | throttle | The response has the time, and the connection then reads nothing for that time. |
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+
+use super::any_api::{AnyRequest, AnyResponse, ClientApi};
+use super::controls::RequestControls;
+use super::fetch;
+use super::injection::Failure;
+use super::journal::Outcome;
+use super::rule::{Disconnect, Effects};
+use super::selection::RequestOutline;
+use super::table::{FaultId, Hit};
+use crate::api::context::RequestContext;
+use crate::api::response_errors::ResponseErrors;
+use crate::api::serve::{Execution, ReceivedRequest, Reply, ReplyFuture};
+use crate::api::throttle::ThrottledResponse;
+use crate::os::clock;
+use crate::os::per_worker::WorkerRef;
+use crate::protocol::error::ErrorCode;
+
+/// Passes a request to `exempt` if it is malformed or fetches for a follower.
+pub(in crate::api) fn intercept(
+    controls: &Arc<RequestControls>,
+    api: ClientApi,
+    ctx: RequestContext,
+    call: ReceivedRequest,
+    exempt: fn(RequestContext, ReceivedRequest) -> ReplyFuture,
+) -> ReplyFuture {
+    let decoded = (api.decode)(&call.body, ctx.version);
+    let Some(mut request) = decoded.filter(|request| !request.is_replication()) else {
+        return exempt(ctx, call);
+    };
+    let mut execution = Execution::begin(&ctx, call.facts);
+    let outline = RequestOutline {
+        api: ctx.api_name,
+        version: ctx.version,
+        node: ctx.node.node_id,
+        client: ctx.client_id.as_deref().unwrap_or_default().to_owned(),
+        parts: request.parts(&ctx),
+    };
+    let interception = Interception {
+        entry: OpenEntry {
+            controls: controls.clone(),
+            sequence: controls.journal.add(&outline, clock::wall_ms()),
+            outcome: Outcome::Disconnected,
+            errors: Vec::new(),
+        },
+        ctx,
+        outline,
+        seen: 0,
+        hit: None,
+    };
+    Box::pin(async move {
+        let run = interception.run(request).boxed();
+        let reply = execution.run(run).await;
+        execution
+            .finish::<dyn AnyRequest, AnyResponse>(reply.unwrap_or_else(Reply::CloseConnection))
+    })
+}
+
+struct Interception {
+    entry: OpenEntry,
+    ctx: RequestContext,
+    outline: RequestOutline,
+    /// The newest rule with which the request was compared.
+    seen: FaultId,
+    hit: Option<Hit>,
+}
+
+impl Interception {
+    /// An error is the reason to close the connection.
+    async fn run(mut self, request: Box<dyn AnyRequest>) -> Result<Reply<AnyResponse>, String> {
+        let (ctx, parts) = (&self.ctx, &self.outline.parts);
+        let can_fail = |code| request.can_fail(ctx, parts, code);
+        self.hit = (self.entry).take_hit(&self.outline, &mut self.seen, &can_fail);
+        self.begin_effects().await?;
+        let expects_response = request.expects_response();
+        let session_epoch = request.as_fetch().map(|fetch| fetch.session_epoch);
+        let failure = self.failure();
+        let reply = request.execute(self.ctx.clone(), failure.as_ref()).await;
+        let disconnects = self.effects().disconnect.is_some();
+        let mut response = match reply {
+            Reply::Now(response) => response,
+            Reply::Pending(response) | Reply::PendingInOrder(response)
+                if disconnects || session_epoch.is_some() =>
+            {
+                response.await
+            }
+            Reply::Pending(it) => return Ok(Reply::Pending(it.map(|it| self.respond(it)).boxed())),
+            Reply::PendingInOrder(it) => {
+                return Ok(Reply::PendingInOrder(it.map(|it| self.respond(it)).boxed()));
+            }
+            Reply::NoResponse if disconnects || failure.is_some() => {
+                self.entry.errors.extend(failure.map(|it| it.code));
+                return Err(self.cause("after"));
+            }
+            Reply::NoResponse => {
+                self.entry.outcome = Outcome::NoResponse;
+                return Ok(Reply::NoResponse);
+            }
+            Reply::CloseConnection(cause) => return Err(cause),
+        };
+        if let Some(epoch) = session_epoch {
+            self.finish_fetch(&mut response, epoch > 0).await?;
+        }
+        if self.effects().disconnect.is_some() {
+            self.entry.note_errors(&response);
+            return Err(self.cause("after"));
+        }
+        if !expects_response {
+            self.entry.note_errors(&response);
+            let code = self.entry.errors.first().map_or("an error", |it| it.name());
+            return Err(format!("a Produce request with acks=0 failed with {code}"));
+        }
+        Ok(Reply::Now(self.respond(response)))
+    }
+
+    /// Applies the effects that precede the execution.
+    async fn begin_effects(&mut self) -> Result<(), String> {
+        let effects = self.effects();
+        if let Some(hit) = self.hit.as_mut().filter(|_| effects.delay_ms > 0) {
+            tokio::select! {
+                biased;
+                () = self.ctx.node.shutdown.stopped() => {
+                    return Err(format!("the node stops while fault {} delays a request", hit.id));
+                }
+                () = hit.deleted() => {}
+                () = clock::sleep(Duration::from_millis(effects.delay_ms.into())) => {}
+            }
+            let newest = self.ctx.node.metadata.borrow().clone();
+            self.ctx.common.metadata = WorkerRef::new(newest);
+        }
+        if effects.disconnect == Some(Disconnect::Before) {
+            return Err(self.cause("before"));
+        }
+        self.ctx.session.read_pause.set_ms(effects.throttle_ms);
+        Ok(())
+    }
+
+    /// Rules that were added while a fetch was waiting apply too. A consumer nearly always has such
+    /// a fetch, which would otherwise carry the next records past a new rule.
+    async fn finish_fetch(
+        &mut self,
+        response: &mut AnyResponse,
+        is_incremental: bool,
+    ) -> Result<(), String> {
+        let Some(frame) = response.as_fetch() else {
+            return Ok(());
+        };
+        if self.hit.is_none() {
+            let (ctx, parts) = (&self.ctx, &self.outline.parts);
+            let can_fail = |code| fetch::can_fail(ctx, parts, code);
+            self.hit = (self.entry).take_hit(&self.outline, &mut self.seen, &can_fail);
+            self.begin_effects().await?;
+            if let Some(failure) = self.failure() {
+                fetch::fail(&self.ctx, frame, &failure);
+            }
+        }
+        let effects = self.effects();
+        if effects.throttle_ms > 0 && effects.error.is_none() {
+            fetch::hold_back(&self.ctx, frame, is_incremental);
+        }
+        Ok(())
+    }
+
+    fn respond(mut self, mut response: AnyResponse) -> AnyResponse {
+        if let Some(field) = response.throttle_time_ms() {
+            *field = self.effects().throttle_ms.cast_signed().max(*field);
+        }
+        self.entry.note_errors(&response);
+        self.entry.outcome = Outcome::Responded;
+        response
+    }
+
+    fn effects(&self) -> Effects {
+        let hit = self.hit.as_ref();
+        hit.map(|hit| hit.rule.effects).unwrap_or_default()
+    }
+
+    fn failure(&self) -> Option<Failure> {
+        let rule = &self.hit.as_ref()?.rule;
+        Some(Failure {
+            code: rule.effects.error?,
+            selection: rule.selection.clone(),
+        })
+    }
+
+    fn cause(&self, when: &str) -> String {
+        let (id, api) = (self.hit.as_ref().map_or(0, |hit| hit.id), self.outline.api);
+        format!("fault {id} disconnects {when} the execution of {api}")
+    }
+}
+
+/// The entry of a request in the journal. It gets its outcome when dropped, which precedes the
+/// response and also happens if the connection ends first.
+struct OpenEntry {
+    controls: Arc<RequestControls>,
+    sequence: u64,
+    outcome: Outcome,
+    errors: Vec<ErrorCode>,
+}
+
+impl OpenEntry {
+    fn take_hit(
+        &self,
+        request: &RequestOutline,
+        seen: &mut FaultId,
+        can_fail: &dyn Fn(ErrorCode) -> bool,
+    ) -> Option<Hit> {
+        let hit = self.controls.faults.take_hit(request, seen, can_fail)?;
+        let journal = &self.controls.journal;
+        journal.update(self.sequence, |entry| entry.fault = Some(hit.id));
+        Some(hit)
+    }
+
+    fn note_errors(&mut self, response: &AnyResponse) {
+        response.visit_errors(&mut |code| {
+            let code = ErrorCode::from_code(code).filter(|code| !self.errors.contains(code));
+            self.errors.extend(code);
+        });
+    }
+}
+
+impl Drop for OpenEntry {
+    fn drop(&mut self) {
+        self.controls.journal.update(self.sequence, |entry| {
+            entry.outcome = self.outcome;
+            entry.errors = std::mem::take(&mut self.errors);
+        });
+    }
+}

@@ -1,0 +1,137 @@
+//! Errors in Metadata and DescribeTopicPartitions. A request for all topics has all of them as its
+//! parts, and a response keeps its brokers, without which a client could not recover.
+
+use kafka_protocol::messages::{
+    BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, MetadataRequest,
+    MetadataResponse,
+};
+
+use super::injection::{Failure, Injectable, Injection, Keep, topic_part};
+use super::selection::Field::{Partition, Topic};
+use super::selection::{Part, PartKinds};
+use crate::api::context::RequestContext;
+use crate::api::serve::Refuse;
+use crate::protocol::error::ErrorCode;
+
+/// The first version with an error for the whole response, which only REBOOTSTRAP_REQUIRED uses.
+const WHOLE_ERROR_SINCE: i16 = 13;
+
+/// Puts the error into the hit topics of a response, or into partitions if the rule names one.
+macro_rules! fail_topics {
+    ($topics:expr, $failure:ident) => {
+        for topic in &mut $topics {
+            let part = topic.name.as_ref().map(|name| Part::of_topic(name));
+            let part = part.unwrap_or_default();
+            if $failure.hits(&part) {
+                topic.error_code = $failure.code.code();
+                topic.partitions.clear();
+            }
+            for partition in &mut topic.partitions {
+                if $failure.hits(&part.with_partition(partition.partition_index)) {
+                    partition.error_code = $failure.code.code();
+                    if means_no_leader($failure.code) {
+                        partition.leader_id = BrokerId(-1);
+                    }
+                }
+            }
+        }
+    };
+}
+
+impl Injectable for MetadataRequest {
+    const PARTS: PartKinds = &[&[Topic, Partition]];
+
+    fn retain_parts(&mut self, ctx: &RequestContext, keep: Keep<'_>) {
+        match &mut self.topics {
+            Some(topics) if !topics.is_empty() || ctx.version > 0 => topics.retain(|topic| {
+                let name = topic.name.as_ref().map_or("", |name| name.as_str());
+                let part = topic_part(ctx, &Part::default(), topic.topic_id, name);
+                visit_topic(ctx, part, keep)
+            }),
+            Some(_) | None => visit_all_topics(ctx, keep),
+        }
+    }
+
+    fn can_fail(&self, ctx: &RequestContext, parts: &[Part], code: ErrorCode) -> bool {
+        match code == ErrorCode::RebootstrapRequired {
+            true => ctx.version >= WHOLE_ERROR_SINCE,
+            false => !parts.is_empty(),
+        }
+    }
+
+    fn inject(mut self, ctx: &RequestContext, failure: &Failure) -> Injection<Self> {
+        if failure.code == ErrorCode::RebootstrapRequired {
+            let response = self.refuse(ctx.version, &failure.refusal());
+            return Injection::Whole(response.with_error_code(failure.code.code()));
+        }
+        // A hit topic that is missing must not be created, so the handler does not get it.
+        let is_hit_and_missing = |name: &str| {
+            ctx.image().topics.topic_by_name(name).is_none() && failure.hits(&Part::of_topic(name))
+        };
+        let missing = self.topics.iter_mut().flat_map(|topics| {
+            topics.extract_if(.., |it| {
+                it.topic_id.is_nil() && it.name.as_ref().is_some_and(|it| is_hit_and_missing(it))
+            })
+        });
+        let missing = Self::default().with_topics(Some(missing.collect()));
+        let refused = missing.refuse(ctx.version, &failure.refusal()).topics;
+        // In version 0, an empty list requests all topics.
+        let has_no_rest = !refused.is_empty() && self.topics.as_ref().is_some_and(Vec::is_empty);
+        let failure = failure.clone();
+        let amend = move |served: &mut MetadataResponse| {
+            if has_no_rest {
+                served.topics.clear();
+            }
+            fail_topics!(served.topics, failure);
+            served.topics.extend(refused);
+        };
+        Injection::Partly(self, Box::new(amend))
+    }
+}
+
+impl Injectable for DescribeTopicPartitionsRequest {
+    const PARTS: PartKinds = &[&[Topic, Partition]];
+
+    fn retain_parts(&mut self, ctx: &RequestContext, keep: Keep<'_>) {
+        if self.topics.is_empty() {
+            visit_all_topics(ctx, keep);
+        }
+        self.topics
+            .retain(|topic| visit_topic(ctx, Part::of_topic(&topic.name), keep));
+    }
+
+    fn can_fail(&self, _: &RequestContext, parts: &[Part], _: ErrorCode) -> bool {
+        !parts.is_empty()
+    }
+
+    fn inject(self, _: &RequestContext, failure: &Failure) -> Injection<Self> {
+        let failure = failure.clone();
+        let amend = move |served: &mut DescribeTopicPartitionsResponse| {
+            fail_topics!(served.topics, failure);
+        };
+        Injection::Partly(self, Box::new(amend))
+    }
+}
+
+fn visit_all_topics(ctx: &RequestContext, keep: Keep<'_>) {
+    for topic in ctx.image().topics.sorted() {
+        visit_topic(ctx, Part::of_topic(&topic.name), keep);
+    }
+}
+
+/// Visits the partitions of a topic, or the topic if it is missing. Returns whether any is kept.
+fn visit_topic(ctx: &RequestContext, part: Part, keep: Keep<'_>) -> bool {
+    let name = part.topic.as_deref();
+    let Some(topic) = name.and_then(|name| ctx.image().topics.topic_by_name(name)) else {
+        return keep(part);
+    };
+    let mut is_kept = false;
+    for (index, _) in topic.partitions.iter() {
+        is_kept |= keep(part.with_partition(*index));
+    }
+    is_kept
+}
+
+fn means_no_leader(code: ErrorCode) -> bool {
+    [ErrorCode::LeaderNotAvailable, ErrorCode::ListenerNotFound].contains(&code)
+}

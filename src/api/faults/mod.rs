@@ -1,0 +1,30 @@
+//! Faults that a test injects into the requests of clients, and the journal of these requests. Only
+//! the brokers of `barnabas dev` have them; the dispatcher of a normal node never calls this code.
+//!
+//! - `controls`: the rules and the journal that all nodes of a process share.
+//! - `selection`: the topics, groups and transactions of a request, and what selects them.
+//! - `rule`: one fault, and why a rule cannot work.
+//! - `table`: all rules with their hits.
+//! - `journal`: the latest requests.
+//! - `intercept`: executes a request under the rules.
+//! - `any_api`: requests and responses behind one type each.
+//! - `injection`: how an error enters a response.
+//! - `apis`, `fetch`, `metadata`, `offsets`: the place of an error in each API.
+
+mod any_api;
+mod apis;
+mod controls;
+mod fetch;
+mod injection;
+mod intercept;
+pub(crate) mod journal;
+mod metadata;
+mod offsets;
+pub(crate) mod rule;
+pub(crate) mod selection;
+pub(crate) mod table;
+
+pub(super) use self::any_api::{ClientApi, decode};
+pub(crate) use self::controls::RequestControls;
+pub(super) use self::injection::Injectable;
+pub(super) use self::intercept::intercept;

@@ -1,0 +1,135 @@
+//! Errors in OffsetFetch and OffsetDelete, whose responses have a place for the group and one for
+//! each partition.
+
+use kafka_protocol::messages::offset_delete_response::{
+    OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
+};
+use kafka_protocol::messages::{
+    OffsetDeleteRequest, OffsetDeleteResponse, OffsetFetchRequest, OffsetFetchResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+
+use super::injection::{
+    Failure, Injectable, Injection, Keep, divide, merge_topics, retain_partitions,
+};
+use super::selection::Field::{Group, Partition, Topic};
+use super::selection::{Part, PartKinds};
+use crate::api::context::RequestContext;
+use crate::api::serve::Refuse;
+
+impl Injectable for OffsetFetchRequest {
+    const PARTS: PartKinds = &[&[Group, Topic, Partition]];
+
+    fn retain_parts(&mut self, ctx: &RequestContext, keep: Keep<'_>) {
+        // The topics have another type in the versions with many groups.
+        macro_rules! retain_topics {
+            ($group:expr) => {{
+                let above = Part::of_group(&$group.group_id);
+                match &mut $group.topics {
+                    Some(topics) if !topics.is_empty() => {
+                        topics.retain_mut(|topic| {
+                            let part = above.with_topic(&topic.name);
+                            retain_partitions(part, &mut topic.partition_indexes, |it| *it, keep)
+                        });
+                        !topics.is_empty()
+                    }
+                    Some(_) | None => keep(above),
+                }
+            }};
+        }
+        match ctx.version {
+            ..8 => drop(retain_topics!(self)),
+            8.. => self.groups.retain_mut(|group| retain_topics!(group)),
+        }
+    }
+
+    /// The request changes nothing, so it is executed and errors replace its results.
+    fn inject(self, ctx: &RequestContext, failure: &Failure) -> Injection<Self> {
+        let (failed, _) = divide(self.clone(), ctx, failure);
+        let refused = failed.refuse(ctx.version, &failure.refusal());
+        // Version 1 has no place for the error of a group.
+        let is_for_partitions = failure.is_for_partitions() || ctx.version < 2;
+        let (failure, group) = (failure.clone(), Part::of_group(&self.group_id));
+        let amend = move |served: &mut OffsetFetchResponse| {
+            macro_rules! fail_partitions {
+                ($above:expr, $topics:expr) => {{
+                    let mut has_failed = false;
+                    for topic in $topics.iter_mut().filter(|_| is_for_partitions) {
+                        let part = $above.with_topic(&topic.name);
+                        for it in &mut topic.partitions {
+                            if failure.hits(&part.with_partition(it.partition_index)) {
+                                (it.committed_offset, it.committed_leader_epoch) = (-1, -1);
+                                it.metadata = Some(StrBytes::default());
+                                it.error_code = failure.code.code();
+                                has_failed = true;
+                            }
+                        }
+                    }
+                    has_failed
+                }};
+            }
+            if refused.groups.is_empty() {
+                if !fail_partitions!(group, served.topics) {
+                    *served = refused;
+                }
+                return;
+            }
+            for refused in refused.groups {
+                let group = Part::of_group(&refused.group_id);
+                for served in &mut served.groups {
+                    if served.group_id == refused.group_id
+                        && !fail_partitions!(group, served.topics)
+                    {
+                        *served = refused.clone();
+                    }
+                }
+            }
+        };
+        Injection::Partly(self, Box::new(amend))
+    }
+}
+
+impl Injectable for OffsetDeleteRequest {
+    const PARTS: PartKinds = &[&[Group, Topic, Partition]];
+
+    fn retain_parts(&mut self, _: &RequestContext, keep: Keep<'_>) {
+        let above = Part::of_group(&self.group_id);
+        if self.topics.is_empty() {
+            keep(above.clone());
+        }
+        self.topics.retain_mut(|topic| {
+            let part = above.with_topic(&topic.name);
+            retain_partitions(part, &mut topic.partitions, |it| it.partition_index, keep)
+        });
+    }
+
+    fn inject(self, ctx: &RequestContext, failure: &Failure) -> Injection<Self> {
+        if !failure.is_for_partitions() || self.topics.is_empty() {
+            return Injection::Whole(self.refuse(ctx.version, &failure.refusal()));
+        }
+        let (failed, rest) = divide(self, ctx, failure);
+        let refused = failed.topics.into_iter().map(|topic| {
+            let partitions = topic.partitions.iter().map(|it| {
+                OffsetDeleteResponsePartition::default()
+                    .with_partition_index(it.partition_index)
+                    .with_error_code(failure.code.code())
+            });
+            OffsetDeleteResponseTopic::default()
+                .with_partitions(partitions.collect())
+                .with_name(topic.name)
+        });
+        let refused: Vec<_> = refused.collect();
+        let Some(rest) = rest else {
+            return Injection::Whole(OffsetDeleteResponse::default().with_topics(refused));
+        };
+        let amend = move |served: &mut OffsetDeleteResponse| {
+            merge_topics(
+                &mut served.topics,
+                refused,
+                |one, other| one.name == other.name,
+                |topic| &mut topic.partitions,
+            )
+        };
+        Injection::Partly(rest, Box::new(amend))
+    }
+}

@@ -1,0 +1,150 @@
+//! `/faults` adds, lists and deletes the rules for the requests of clients.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::http::Method;
+use serde::{Deserialize, Serialize};
+use tracing::info;
+
+use super::error::ApiError;
+use super::json::Json;
+use super::nodes::broker_id;
+use super::route::{Id, Route};
+use crate::api::faults::rule::{Disconnect, Effects, Rule, RuleError};
+use crate::api::faults::selection::Match;
+use crate::api::faults::table::{FaultId, FaultStatus};
+use crate::dev::cluster::Cluster;
+use crate::protocol::error::ErrorCode;
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::new(Method::POST, "/faults", add),
+        Route::new(Method::GET, "/faults", list),
+        Route::new(Method::DELETE, "/faults", delete_all),
+        Route::new(Method::GET, "/faults/{id}", show),
+        Route::new(Method::DELETE, "/faults/{id}", delete),
+    ]
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+struct RuleBody {
+    #[serde(rename = "match")]
+    selection: Match,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    skip: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    count: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    delay_ms: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    throttle_ms: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    disconnect: Option<Disconnect>,
+}
+
+#[derive(Serialize)]
+struct Fault {
+    id: FaultId,
+    #[serde(flatten)]
+    rule: RuleBody,
+    skipped: u64,
+    hits: u64,
+}
+
+#[derive(Serialize)]
+struct Faults {
+    faults: Vec<Fault>,
+}
+
+async fn add(
+    State(cluster): State<Arc<Cluster>>,
+    Json(body): Json<RuleBody>,
+) -> Result<Json<Fault>, ApiError> {
+    if let Some(node) = body.selection.node {
+        broker_id(&cluster, node)?;
+    }
+    let rule = Rule {
+        selection: body.selection,
+        skip: body.skip.unwrap_or(0),
+        count: body.count,
+        effects: Effects {
+            delay_ms: body.delay_ms.unwrap_or(0),
+            disconnect: body.disconnect,
+            error: body.error.as_deref().map(error_code).transpose()?,
+            throttle_ms: body.throttle_ms.unwrap_or(0),
+        },
+    };
+    let added = cluster.requests.faults.add(rule).map_err(|error| {
+        match matches!(error, RuleError::TooMany(_)) {
+            true => ApiError::conflict("too_many_faults", error),
+            false => ApiError::invalid(error),
+        }
+    })?;
+    let fault = describe(added);
+    let rule = serde_json::to_string(&fault.rule).unwrap_or_default();
+    info!(id = fault.id, rule, "a test adds a fault");
+    Ok(Json(fault))
+}
+
+async fn list(State(cluster): State<Arc<Cluster>>) -> Json<Faults> {
+    describe_all(cluster.requests.faults.list())
+}
+
+async fn delete_all(State(cluster): State<Arc<Cluster>>) -> Json<Faults> {
+    describe_all(cluster.requests.faults.clear())
+}
+
+async fn show(
+    State(cluster): State<Arc<Cluster>>,
+    Id(id): Id<FaultId>,
+) -> Result<Json<Fault>, ApiError> {
+    let found = cluster.requests.faults.status(id);
+    Ok(Json(describe(found.ok_or_else(|| no_fault(id))?)))
+}
+
+async fn delete(
+    State(cluster): State<Arc<Cluster>>,
+    Id(id): Id<FaultId>,
+) -> Result<Json<Fault>, ApiError> {
+    let deleted = cluster.requests.faults.delete(id);
+    Ok(Json(describe(deleted.ok_or_else(|| no_fault(id))?)))
+}
+
+fn no_fault(id: FaultId) -> ApiError {
+    ApiError::not_found(format_args!("there is no fault {id}"))
+}
+
+fn error_code(name: &str) -> Result<ErrorCode, ApiError> {
+    ErrorCode::from_name(name).ok_or_else(|| {
+        ApiError::invalid(format_args!(
+            "{name:?} is not an error of Kafka; errors have names such as NOT_ENOUGH_REPLICAS"
+        ))
+    })
+}
+
+fn describe_all(faults: Vec<FaultStatus>) -> Json<Faults> {
+    let faults = faults.into_iter().map(describe).collect();
+    Json(Faults { faults })
+}
+
+fn describe(status: FaultStatus) -> Fault {
+    let (rule, effects) = (&status.rule, status.rule.effects);
+    Fault {
+        id: status.id,
+        rule: RuleBody {
+            selection: rule.selection.clone(),
+            skip: Some(rule.skip).filter(|it| *it > 0),
+            count: rule.count,
+            error: effects.error.map(|code| code.name().to_owned()),
+            delay_ms: Some(effects.delay_ms).filter(|it| *it > 0),
+            throttle_ms: Some(effects.throttle_ms).filter(|it| *it > 0),
+            disconnect: effects.disconnect,
+        },
+        skipped: status.skipped,
+        hits: status.hits,
+    }
+}
