@@ -11,6 +11,7 @@ use super::schedule::Share;
 #[rustfmt::skip]
 const SHARES: &[(&str, Share)] = &[
     ("first_record_is_served_within_60_ms", Share::WholeMachine),
+    ("three_nodes_take_a_record_within_150_ms", Share::WholeMachine),
     ("compacted_logs_are_the_same_as_with_kafka", Share::OneCore),
     ("unit::sim::seeds", Share::OneCore),
     ("a_java_group_migrates_back_to_the_classic_protocol", Share::OneCore),
@@ -54,6 +55,7 @@ const SHARES: &[(&str, Share)] = &[
     ("quorum_survives_lost_controllers", Share::None),
     ("acls_are_enforced", Share::None),
     ("declared_resources_are_applied::brokers_that_start_together_wait_for_each_other_but_not_at_a_restart", Share::None),
+    ("nodes_stop_and_start", Share::None),
     ("quorum_is_never_split", Share::None),
     ("voters_change_at_run_time", Share::None),
     ("brokers_are_fenced_only_on_proof", Share::None),

@@ -1,5 +1,9 @@
 //! `barnabas dev` and its control API.
 
 mod clients_meet_injected_faults;
+mod controls_do_not_reach_production;
 mod faults_hit_what_they_match;
 mod nodes_stop_and_start;
+mod resets_leave_nothing_behind;
+mod starts_and_resets_are_quick;
+mod the_command_starts_and_ends;

@@ -1,0 +1,77 @@
+//! The time of a start and of a reset. The best attempt counts, because other processes may slow the
+//! machine down.
+
+use std::time::{Duration, Instant};
+
+use protocol_tests::dev::DevCluster;
+use protocol_tests::log_dirs::utf8;
+use protocol_tests::{skip_unless_barnabas, wire};
+
+use super::nodes_stop_and_start::create_topic;
+
+const START_GOAL: Duration = Duration::from_millis(150);
+const RESET_GOAL: Duration = Duration::from_millis(200);
+const TOPICS: usize = 1000;
+
+fn time_to_first_record() -> Duration {
+    let dev = DevCluster::start_with(3, &["--override", "min.insync.replicas=3"]);
+    let leader = create_topic(&dev, "t");
+    dev.connect(leader).produce("t", -1, &[b"first"]);
+    dev.process.started_at().elapsed()
+}
+
+#[test]
+fn three_nodes_take_a_record_within_150_ms() {
+    skip_unless_barnabas!();
+    let mut times = (0..200).map(|_| time_to_first_record());
+    assert!(times.any(|time| {
+        println!("{time:.1?}");
+        time < START_GOAL
+    }));
+}
+
+/// Prints seven times, and returns their median.
+fn median(what: &str, measure: impl FnMut() -> Duration) -> Duration {
+    let mut times = Vec::from_iter(std::iter::repeat_with(measure).take(7));
+    times.sort();
+    println!("{what}: {times:.0?}");
+    times[times.len() / 2]
+}
+
+#[test]
+#[ignore = "a measurement for a quiet machine, see docs/testing.md"]
+fn the_times_of_starts_and_resets() {
+    median("three nodes take a record", time_to_first_record);
+    let names = || (0..TOPICS).map(|number| format!("t{number}"));
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let lines: String = names().map(|name| format!("  {name}: {{}}\n")).collect();
+    std::fs::write(&file, format!("topics:\n{lines}")).unwrap();
+    let time_reset = |dev: &DevCluster| {
+        let began = Instant::now();
+        dev.post("/reset", "{}");
+        began.elapsed()
+    };
+    let mut of_one_node = Vec::new();
+    for nodes in [1, 3] {
+        let dev = DevCluster::start(nodes);
+        median(&format!("{nodes} nodes, no topics"), || time_reset(&dev));
+        let dropped = median(&format!("{nodes} nodes, topics of a test"), || {
+            let mut request = wire::create_topics("", 1);
+            let topic = request.topics[0].clone().with_replication_factor(-1);
+            let named = |name: String| topic.clone().with_name(wire::topic_name(&name));
+            request.topics = names().map(named).collect();
+            let created = dev.connect(1).call(7, &request).topics;
+            assert!(created.iter().all(|it| it.error_code == 0));
+            time_reset(&dev)
+        });
+        drop(dev);
+        let dev = DevCluster::start_with(nodes, &["--resources", utf8(file.path())]);
+        let declared = median(&format!("{nodes} nodes, declared topics"), || {
+            time_reset(&dev)
+        });
+        let all = wire::metadata("").with_topics(None);
+        assert_eq!(dev.connect(1).call(12, &all).topics.len(), TOPICS);
+        of_one_node.extend([dropped, declared].iter().filter(|_| nodes == 1));
+    }
+    assert!(of_one_node.iter().all(|time: &Duration| *time < RESET_GOAL));
+}

@@ -1,0 +1,120 @@
+//! The arguments, addresses and data of `barnabas dev`.
+
+use std::fs;
+use std::net::TcpListener;
+
+use nix::sys::signal::Signal;
+use protocol_tests::dev::DevCluster;
+use protocol_tests::log_dirs::utf8;
+use protocol_tests::ports::free_ports;
+use protocol_tests::tools::{kcat, read_with_kcat};
+use protocol_tests::transactions::init_request;
+use protocol_tests::{skip_unless_barnabas, wire};
+use serde_json::json;
+
+use super::controls_do_not_reach_production::refused;
+use super::nodes_stop_and_start::create_topic;
+
+#[test]
+fn temporary_data_ends_with_the_process() {
+    skip_unless_barnabas!();
+    for signal in [Signal::SIGTERM, Signal::SIGINT] {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let dev = DevCluster::start_with(2, &["--address-file", utf8(file.path())]);
+        let lines = format!(
+            "BOOTSTRAP_SERVERS={}\nCONTROL_URL={}\n",
+            dev.bootstrap, dev.url
+        );
+        assert_eq!(fs::read_to_string(file.path()).unwrap(), lines);
+        dev.post("/reset", "{}");
+        dev.post("/nodes/2/stop", r#"{"mode":"freeze"}"#);
+        let entries = || dev.temporary.path().read_dir().unwrap().count();
+        assert_eq!(entries(), 1);
+        assert!(dev.end_with(signal).success());
+        assert_eq!((entries(), file.path().exists()), (0, false));
+    }
+}
+
+#[test]
+fn a_given_directory_keeps_the_cluster_and_its_used_producer_ids() {
+    skip_unless_barnabas!();
+    let data = tempfile::tempdir().unwrap();
+    let arguments = ["--data-dir", utf8(data.path())];
+    let producer_id = |dev: &DevCluster| {
+        let request = init_request("", 0).with_transactional_id(None);
+        let response = dev.connect(1).call(4, &request);
+        assert_eq!(response.error_code, 0);
+        response.producer_id.0
+    };
+    let mut dev = DevCluster::start_with(2, &arguments);
+    dev.post("/reset", "{}");
+    let leader = create_topic(&dev, "t");
+    dev.connect(leader).produce("t", -1, &[b"kept"]);
+    let (id, used) = (dev.get("/nodes")["cluster_id"].clone(), producer_id(&dev));
+    assert!(refused(2, &arguments).contains("in use by another process"));
+    for signal in [Signal::SIGTERM, Signal::SIGKILL] {
+        dev.end_with(signal);
+        assert!(refused(3, &arguments).contains("--nodes 2, and not 3"));
+        dev = DevCluster::start_with(2, &arguments);
+        assert_eq!(read_with_kcat(&dev.broker(1), "t", "%s"), b"kept");
+    }
+    assert_eq!(dev.post("/reset", "{}")["cluster_id"], id);
+    assert!(producer_id(&dev) > used);
+}
+
+#[test]
+fn ports_follow_the_first_and_options_reach_every_node() {
+    skip_unless_barnabas!();
+    let first = free_ports(2);
+    let port = ["--port", &first.to_string()];
+    let taken = TcpListener::bind(("127.0.0.1", first + 1)).unwrap();
+    assert!(refused(2, &port).contains(&format!("listen on 127.0.0.1:{}", first + 1)));
+    drop(taken);
+
+    let mut command = DevCluster::command(2);
+    command.args(port).env("KAFKA_NUM_PARTITIONS", "4");
+    let dev = DevCluster::start_command(command.args(["--override", "broker.rack=r"]));
+    assert_eq!([dev.port(1), dev.port(2)], [first, first + 1]);
+    let mut client = dev.connect(2);
+    client.create_topic("t", -1);
+    let seen = client.call(12, &wire::metadata("t"));
+    assert_eq!(seen.topics[0].partitions.len(), 4);
+    let racks = seen.brokers.iter().map(|it| it.rack.as_deref());
+    assert_eq!(Vec::from_iter(racks), [Some("r"); 2]);
+}
+
+#[test]
+fn advertised_addresses_change_at_run_time_and_do_not_affect_replication() {
+    skip_unless_barnabas!();
+    let dev = DevCluster::start(2);
+    let unused = free_ports(2);
+    dev.post("/advertised", json!({"ports": [unused, unused + 1]}));
+    dev.post("/advertised", json!({"host": "localhost"}));
+    let listed = dev.post("/reset", "{}");
+    let expected = [unused, unused + 1].map(|port| format!("localhost:{port}"));
+    assert_eq!(listed["bootstrap_servers"], expected.join(","));
+    assert_eq!(listed["nodes"][1]["port"], dev.port(2));
+    let printed = String::from_utf8(kcat(&dev.broker(2), &["-L"])).unwrap();
+    assert!(expected.iter().all(|it| printed.contains(it)), "{printed}");
+    let leader = create_topic(&dev, "t");
+    dev.connect(leader).produce("t", -1, &[b"replicated"]);
+}
+
+#[test]
+fn clients_can_be_made_to_log_in() {
+    skip_unless_barnabas!();
+    let options = [
+        "listener.security.protocol.map=CLIENT:SASL_PLAINTEXT",
+        "sasl.enabled.mechanisms=PLAIN",
+        "listener.name.client.plain.sasl.jaas.config=\
+         org.apache.kafka.common.security.plain.PlainLoginModule required user_ann=\"secret\";",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users=User:ann",
+    ];
+    let dev = DevCluster::start_with(2, &options.map(|it| ["--override", it]).concat());
+    assert!(dev.connect(2).try_call(12, &wire::metadata("t")).is_err());
+    let login = "-X security.protocol=sasl_plaintext -X sasl.mechanism=PLAIN -X sasl.username=ann \
+        -X sasl.password=secret -P -t t";
+    let arguments: Vec<&str> = login.split(' ').collect();
+    protocol_tests::tools::kcat_with_input(&dev.broker(2), &arguments, b"x");
+}
