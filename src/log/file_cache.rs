@@ -39,8 +39,8 @@ pub(crate) struct FileLimits {
 impl FileLimits {
     /// The share of the logs in the limit of this process. Warns if that is low.
     pub(crate) fn of_process() -> Self {
-        let limit = limits::open_file_limit_of_node();
-        let shares = Self::within(limit);
+        let limit = limits::open_file_limit();
+        let shares = Self::within(limits::open_file_limit_of_node());
         if limit < LOW_PROCESS_LIMIT {
             warn!(
                 limit,
