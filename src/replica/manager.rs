@@ -21,7 +21,9 @@ use crate::log::dirs::LogDirs;
 use crate::log::dirs::log_dir::DeletedDir;
 use crate::log::recovery::RecoveryProgress;
 use crate::metadata::image::MetadataImage;
+use crate::metadata::names;
 use crate::os::clock;
+use crate::os::node_threads;
 use crate::os::per_worker::ReadMostly;
 
 /// Counts the controller's decisions about the ISR proposals of this node.
@@ -172,4 +174,10 @@ impl ReplicaManager {
         self.background
             .schedule_deletion(at, PendingDeletion::Dir(dir));
     }
+}
+
+/// Whether the partitions of a topic have no directory before their first record. Most partitions of
+/// internal topics stay empty, and so do most of those that `barnabas dev` creates at each reset.
+pub(super) fn is_created_lazily(topic: &str) -> bool {
+    names::is_internal_topic(topic) || node_threads::current().is_some()
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tracing::{debug, error, info};
 
-use super::manager::ReplicaManager;
+use super::manager::{ReplicaManager, is_created_lazily};
 use super::partition::config::{self, PartitionConfig};
 use super::partition::isr::LeaderAndIsr;
 use super::partition::{Partition, Removal};
@@ -21,7 +21,6 @@ use crate::metadata::image::brokers::{EMPTY, LOST};
 use crate::metadata::image::changes::Changes;
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::metadata::image::topics::{self, Topic};
-use crate::metadata::names;
 use crate::os::{clock, tasks};
 
 const THREADS_MAX: usize = 16;
@@ -209,7 +208,7 @@ impl ReplicaManager {
             && self.dirs.log(&topic_partition).is_none()
             && self.has_other_leader(registration)
             && registration.elr.contains(&self.node);
-        let log = match names::is_internal_topic(&topic.name) {
+        let log = match is_created_lazily(&topic.name) {
             true => self.dirs.create_lazily(new, target_dir),
             false => self.dirs.create(new, target_dir),
         };

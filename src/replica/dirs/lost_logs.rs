@@ -23,10 +23,9 @@ use crate::base::{DirectoryId, TopicPartition};
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::brokers::{EMPTY, LOST};
 use crate::metadata::image::topics;
-use crate::metadata::names;
 use crate::metadata::version::MetadataVersion;
 use crate::replica::changed_partitions::PartitionKey;
-use crate::replica::manager::ReplicaManager;
+use crate::replica::manager::{ReplicaManager, is_created_lazily};
 use crate::replica::partition::Partition;
 
 impl ReplicaManager {
@@ -153,9 +152,8 @@ impl ReplicaManager {
 
     fn had_records(&self, name: &TopicPartition) -> bool {
         self.dirs.dirs().iter().any(|dir| {
-            // Partitions of internal topics have no directory before their first record.
             dir.has_checkpointed_records(name)
-                || (dir.has_lost_checkpoints() && !names::is_internal_topic(&name.topic))
+                || (dir.has_lost_checkpoints() && !is_created_lazily(&name.topic))
         })
     }
 

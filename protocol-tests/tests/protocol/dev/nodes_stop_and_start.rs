@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use protocol_tests::dev::DevCluster;
-use protocol_tests::skip_unless_barnabas;
 use protocol_tests::tools::{kcat_with_input, read_with_kcat};
 use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::{self, Connection};
+use protocol_tests::{skip_unless_barnabas, topics};
 use serde_json::{Value, json};
 
 const NOT_ENOUGH_REPLICAS: i16 = 19;
@@ -89,6 +89,35 @@ fn a_single_node_returns_with_its_records() {
     }
     let read = read_with_kcat(&dev.broker(1), "t", "%s ");
     assert_eq!(read, b"crash orderly freeze ");
+}
+
+#[test]
+fn a_partition_without_records_has_no_directory_and_works() {
+    skip_unless_barnabas!();
+    let dev = DevCluster::start(1);
+    let options = [
+        ("cleanup.policy", "compact,delete"),
+        ("min.compaction.lag.ms", "1"),
+        ("max.compaction.lag.ms", "1"),
+        ("segment.ms", "1"),
+    ];
+    topics::create_topic(&mut dev.connect(1), "t", &options);
+    for mode in ["orderly", "crash"] {
+        let mut client = dev.connect(1);
+        assert_eq!(topics::delete_records(&mut client, "t", 0), (0, 0));
+        for timestamp in [-3, -2, -1, 0] {
+            let found = client.call(7, &wire::list_offsets("t", 0, timestamp));
+            assert_eq!(found.topics[0].partitions[0].error_code, 0);
+        }
+        assert_eq!(read_with_kcat(&dev.broker(1), "t", "%s"), b"");
+        assert!(!directory(&dev, 1).join("t-0").exists());
+        stop(&dev, 1, mode);
+        start(&dev, 1);
+    }
+    kcat_with_input(&dev.broker(1), &["-P", "-t", "t", "-K:"], b"k:v");
+    assert_eq!(read_with_kcat(&dev.broker(1), "t", "%s"), b"v");
+    let log = dev.process.output();
+    assert!(!log.contains("] ERROR") && !log.contains("data_at_risk"));
 }
 
 #[test]
