@@ -48,9 +48,9 @@ pub(super) struct DevArgs {
     /// Keep the data in this directory. Otherwise it is temporary, and removed at the exit.
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: Option<PathBuf>,
-    /// Write the addresses to this file too, once the cluster is ready.
+    /// A file that has the addresses while the cluster is ready, and is empty otherwise.
     #[arg(long, value_name = "FILE")]
-    address_file: Option<PathBuf>,
+    address_file: Vec<PathBuf>,
     #[command(flatten)]
     options: StartArgs,
 }
@@ -69,11 +69,15 @@ pub(super) async fn run(mut args: DevArgs) -> Result<(), String> {
         failed = serve(&args, control, &cluster) => failed,
     };
     cluster.close().await;
-    if let Some(file) = &args.address_file {
-        // The file is missing if the cluster has never been ready.
-        let _ = Disk.remove_file(file);
-    }
-    result
+    result.and_then(|()| write_address_file(&args, ""))
+}
+
+/// The file is written in place, since it may be a device or a mount.
+fn write_address_file(args: &DevArgs, addresses: &str) -> Result<(), String> {
+    args.address_file.iter().try_for_each(|file| {
+        let written = Disk.overwrite_without_sync(file, addresses.as_bytes());
+        written.map_err(|why| format!("{}: {why}", file.display()))
+    })
 }
 
 async fn open_cluster(args: &mut DevArgs) -> Result<Arc<Cluster>, String> {
@@ -99,6 +103,7 @@ async fn serve(
     control: ControlServer,
     cluster: &Arc<Cluster>,
 ) -> Result<(), String> {
+    write_address_file(args, "")?;
     cluster.start().await.map_err(|fault| fault.to_string())?;
     if control.is_public() {
         warn!(
@@ -111,10 +116,7 @@ async fn serve(
     let server = control.serve(cluster.clone());
     let _server = server.map_err(|why| format!("the control API cannot listen: {why}"))?;
     let addresses = format!("BOOTSTRAP_SERVERS={servers}\nCONTROL_URL={url}\n");
-    if let Some(file) = &args.address_file {
-        let written = Disk.replace_without_sync(file, addresses.as_bytes());
-        written.map_err(|why| format!("{}: {why}", file.display()))?;
-    }
+    write_address_file(args, &addresses)?;
     // Writing fails if the reader has closed the pipe.
     let _ = std::io::stdout().write_all(addresses.as_bytes());
     std::future::pending().await

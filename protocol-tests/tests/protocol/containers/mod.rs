@@ -3,6 +3,7 @@
 mod compose_examples_of_kafka_work;
 mod containers_accept_usual_settings;
 mod containers_require_logins;
+mod dev_clusters_run_in_one_container;
 mod image_finds_its_settings_and_data;
 mod monitored_nodes_serve_metrics;
 mod node;

@@ -31,7 +31,7 @@ fn temporary_data_ends_with_the_process() {
         let entries = || dev.temporary.path().read_dir().unwrap().count();
         assert_eq!(entries(), 1);
         assert!(dev.end_with(signal).success());
-        assert_eq!((entries(), file.path().exists()), (0, false));
+        assert_eq!((entries(), fs::read(file.path()).unwrap().len()), (0, 0));
     }
 }
 
