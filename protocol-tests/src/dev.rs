@@ -10,8 +10,10 @@ use tempfile::TempDir;
 
 use crate::Broker;
 use crate::broker::{binary, without_kafka_variables};
+use crate::cluster::create_request_on;
 use crate::process::RunningProgram;
-use crate::wait::LIMIT;
+use crate::transactions::{GROUP, find_coordinator};
+use crate::wait::{LIMIT, wait_until};
 use crate::wire::{self, Connection};
 
 /// A running `barnabas dev`. When dropped, it is killed and its temporary data removed.
@@ -144,6 +146,25 @@ impl DevCluster {
     pub fn leader(&self, asked: i32, topic: &str) -> i32 {
         let response = self.connect(asked).call(12, &wire::metadata(topic));
         response.topics[0].partitions[0].leader_id.0
+    }
+
+    /// Creates a topic of one partition, and waits until its leader, the first replica, serves it.
+    #[track_caller]
+    pub fn create_topic_on(&self, topic: &str, replicas: &[i32]) {
+        let mut leader = self.connect(replicas[0]);
+        let response = leader.call(7, &create_request_on(topic, &[replicas], &[]));
+        assert_eq!(response.topics[0].error_code, 0, "{response:?}");
+        leader.end_offset(topic, 0);
+    }
+
+    /// Commits an offset of partition 0 for a group without members.
+    #[track_caller]
+    pub fn commit(&self, group: &str, topic: &str, offset: i64) {
+        let mut coordinator = self.connect(find_coordinator(&mut self.connect(1), GROUP, group));
+        wait_until("the offset is committed", || {
+            let response = coordinator.call(8, &wire::commit_request(group, topic, offset));
+            response.topics[0].partitions[0].error_code == 0
+        });
     }
 
     /// A node as the address for the clients of `tools`.

@@ -302,6 +302,7 @@ async fn start_controller(quorum: &Quorum) -> ActiveController {
         instant: clock::now(),
         wall_ms: 0,
         end_offset: 1,
+        jumps_since_ms: |_| 0,
     };
     let machine = Controller::new((*image).clone(), 0, test_settings(), now);
     let handle = driver::spawn(

@@ -8,12 +8,13 @@ use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableT
 use kafka_protocol::protocol::{Message, StrBytes};
 use tracing::warn;
 
-use super::context::RequestContext;
+use super::context::{BrokerServices, NodeServices, RequestContext};
 use super::text::topic_name;
 use crate::config::{BrokerConfig, Membership};
+use crate::metadata::image::MetadataImage;
 use crate::metadata::names;
 use crate::os::clock;
-use crate::protocol::error::ErrorCode;
+use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::audit::Change;
 
 /// The longest time in milliseconds that the request of a client waits for the creation.
@@ -32,7 +33,7 @@ pub(super) async fn create_topics(ctx: &RequestContext, names: &[&str]) {
 
 async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
     let options = ctx.node.options.current();
-    let is_single = is_single_broker(ctx, &options.config);
+    let is_single = is_single_broker(&ctx.node, ctx.image(), &options.config);
     let topics = names.iter().map(|name| {
         let declared = ctx.broker.declared_topics.get(*name).cloned();
         declared.unwrap_or_else(|| new_topic(&options.config, is_single, name))
@@ -87,12 +88,34 @@ async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
     known.await.ok().map(drop)
 }
 
+/// Creates the topic of a coordinator as the first request of a client would, unless it exists.
+pub(crate) async fn create_internal_topic(
+    broker: &BrokerServices,
+    name: &str,
+) -> Result<(), Refusal> {
+    let options = broker.node.options.current();
+    let image = broker.node.metadata.borrow().image.clone();
+    let is_single = is_single_broker(&broker.node, &image, &options.config);
+    let request = CreateTopicsRequest::default()
+        .with_topics(vec![new_topic(&options.config, is_single, name)])
+        .with_timeout_ms(TIMEOUT_MS.into());
+    let response = broker.controller.call(&request, TIMEOUT).await.ok();
+    let result = response.and_then(|mut it| it.topics.pop());
+    let result = result.ok_or(ErrorCode::RequestTimedOut)?;
+    match ErrorCode::check(result.error_code) {
+        Ok(()) | Err(ErrorCode::TopicAlreadyExists) => Ok(()),
+        Err(code) => Err(Refusal::new(
+            code,
+            result.error_message.unwrap_or_default().to_string(),
+        )),
+    }
+}
+
 /// Whether this node is alone, and nothing suggests that other brokers are about to join. Without a
 /// controller listener none can.
-fn is_single_broker(ctx: &RequestContext, config: &BrokerConfig) -> bool {
-    let expects_others =
-        config.default_replication_factor > 1 || ctx.image().brokers.sorted().len() > 1;
-    ctx.node.membership == Membership::Alone
+fn is_single_broker(node: &NodeServices, image: &MetadataImage, config: &BrokerConfig) -> bool {
+    let expects_others = config.default_replication_factor > 1 || image.brokers.sorted().len() > 1;
+    node.membership == Membership::Alone
         && (config.endpoints.controllers.is_empty() || !expects_others)
 }
 

@@ -38,7 +38,7 @@
 
 mod access;
 mod admin;
-mod auto_creation;
+pub(crate) mod auto_creation;
 mod cluster;
 pub(crate) mod context;
 pub(crate) mod controller;

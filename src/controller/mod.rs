@@ -148,6 +148,7 @@ impl Controller {
             Event::CreateToken(e) => answer(state.create_token(now, &e), Answer::CreateToken),
             Event::RenewToken(e) => answer(state.renew_token(now, &e), Answer::RenewToken),
             Event::ExpireToken(e) => answer(state.expire_token(now, &e), Answer::ExpireToken),
+            Event::AgeTokens(e) => answer(state.age_tokens(now, &e), Answer::AgeTokens),
             Event::AlterPartition(e) => answer(state.alter_partition(&e), Answer::AlterPartition),
             Event::ElectLeaders(e) => answer(state.elect_leaders(&e), Answer::ElectLeaders),
             Event::AlterReassignments(e) => {

@@ -39,6 +39,7 @@ define_requests! {
     CreateToken -> Result<Result<CreatedToken, ErrorCode>, Refusal>;
     RenewToken -> Result<i64, Refusal>;
     ExpireToken -> Result<i64, Refusal>;
+    AgeTokens -> Result<(), Refusal>;
     AlterPartition -> Result<PartitionResultsById<Result<PartitionState, ErrorCode>>, Refusal>;
     ElectLeaders -> Result<PartitionResultsByName<Result<(), Refusal>>, Refusal>;
     AlterReassignments -> Result<PartitionResultsByName<Result<(), Refusal>>, Refusal>;
@@ -347,6 +348,12 @@ pub(crate) struct ExpireToken {
     pub(crate) hmac: SecretBytes,
     /// Less than zero removes the token at once.
     pub(crate) period_ms: i64,
+}
+
+/// Makes all delegation tokens older after a jump of the clock, and removes the expired ones.
+#[derive(Clone, Debug)]
+pub(crate) struct AgeTokens {
+    pub(crate) by_ms: i64,
 }
 
 /// A leader's request to change the ISR of partitions (AlterPartition).

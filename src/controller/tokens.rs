@@ -15,7 +15,7 @@ use crate::security::principal::Principal;
 use crate::security::token::HmacIndex;
 
 use super::decision::{ControllerResult, Decision};
-use super::requests::{CreateToken, CreatedToken, ExpireToken, RenewToken};
+use super::requests::{AgeTokens, CreateToken, CreatedToken, ExpireToken, RenewToken};
 use super::sessions::Deadline;
 use super::state::ControllerState;
 
@@ -99,6 +99,25 @@ impl ControllerState {
         }
         check_not_expired(token, now)?;
         move_expiry(token, now.wall_ms.saturating_add(request.period_ms))
+    }
+
+    /// Moves the times of all tokens back. Clients compare these times with their own clocks.
+    pub(super) fn age_tokens(&self, now: Now, request: &AgeTokens) -> ControllerResult<()> {
+        let earlier = |ms: i64| ms.saturating_sub(request.by_ms);
+        let records = self.image.tokens.sorted().into_iter().map(|token| {
+            let aged = DelegationTokenRecord {
+                issue_timestamp: earlier(token.issue_timestamp),
+                max_timestamp: earlier(token.max_timestamp),
+                expiration_timestamp: earlier(token.expiration_timestamp),
+                ..DelegationTokenRecord::clone(token)
+            };
+            // The millisecond of the jump has passed for all that follows it.
+            match aged.is_expired(now.wall_ms + 1) {
+                true => removal(token),
+                false => aged.into(),
+            }
+        });
+        Decision::new(records.collect(), ())
     }
 
     /// Removes expired tokens, a limited number at a time.

@@ -11,7 +11,7 @@ use crate::protocol::error::ErrorCode::{
 use crate::security::principal::Principal;
 use crate::security::token::hmac;
 
-use super::requests::{CreateToken, CreatedToken, ExpireToken, RenewToken};
+use super::requests::{AgeTokens, CreateToken, CreatedToken, ExpireToken, RenewToken};
 use super::sessions::Deadline;
 use super::testkit::{
     TestCluster, cluster_at_metadata_version, cluster_with_settings, new_cluster, secs,
@@ -245,4 +245,16 @@ fn the_next_controller_renews_and_removes_the_tokens_of_earlier_ones() {
     assert_eq!(cluster.token_count(), 0);
     cluster.story.reloads();
     assert!(!cluster.has_token_timer());
+}
+
+#[test]
+fn a_jump_of_the_clock_shortens_the_life_of_a_token() {
+    let mut cluster = new_cluster();
+    let token = cluster.create_token(-1);
+    cluster.send(AgeTokens { by_ms: 1_999 }).unwrap();
+    assert_eq!(cluster.expire(&token, "owner", i64::MAX), Ok(5_001));
+    assert_eq!(cluster.renew(&token, "owner", -1), Ok(2_000));
+    cluster.send(AgeTokens { by_ms: 2_000 }).unwrap();
+    assert_eq!(cluster.token_count(), 0);
+    cluster.check_reload();
 }

@@ -19,11 +19,11 @@ use super::hosted::Hosted;
 use super::journal::{self, PartitionJournal};
 use super::load;
 use crate::base::{LeaderEpoch, NodeId, TopicId};
+use crate::machine::Machine;
 use crate::machine::driver::{self, Limits};
 use crate::machine::handle::{Handle, SendError};
 use crate::machine::journal::Journal;
 use crate::machine::request::Request;
-use crate::machine::{Machine, Now};
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::changes::Changes;
 use crate::metadata::image::topics::Topic;
@@ -520,11 +520,7 @@ fn start_machine<M: Hosted>(
     journal: PartitionJournal<M::Stored>,
     context: M::EffectContext,
 ) -> Handle<M> {
-    machine.finish_loading(Now {
-        instant: clock::now(),
-        wall_ms: clock::wall_ms(),
-        end_offset: journal.end_offset(),
-    });
+    machine.finish_loading(driver::now(journal.end_offset()));
     driver::spawn(
         tasks,
         M::CONTENT,

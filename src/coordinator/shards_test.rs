@@ -3,6 +3,7 @@ use std::time::Instant;
 use super::super::testkit::{NODE_ID, TestGroupNode, new_topic_records, topic_id};
 use super::*;
 use crate::coordinator::entry::{JournalEntry, StoredRecord};
+use crate::machine::Now;
 use crate::machine::handle::WeakHandle;
 use crate::machine::request::define_requests;
 use crate::machine::{Outcome, RequestId};

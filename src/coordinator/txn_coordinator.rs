@@ -18,8 +18,8 @@ use super::markers::MarkerWriter;
 use super::shards::{self, ShardOptions, Shards};
 use super::txn::records::{TxnRecord, TxnState, by_topic};
 use super::txn::requests::{
-    AddMode, AddPartitions, AwaitCompletion, CountTransactions, ListTransactions,
-    ListedTransaction, WriteMarkers,
+    AbortTimedOut, AddMode, AddPartitions, AwaitCompletion, CountTransactions, ListTransactions,
+    ListedTransaction, RemoveExpiredIds, WriteMarkers,
 };
 use super::txn::{TxnMachine, TxnSettings};
 use crate::base::{NodeId, TopicId};
@@ -142,6 +142,12 @@ impl TxnCoordinator {
 
     pub(crate) async fn list(&self) -> Result<Vec<ListedTransaction>, ErrorCode> {
         Ok(self.shards.send_to_all(&ListTransactions).await?.concat())
+    }
+
+    /// Begins to abort the transactions that have timed out, and removes expired transactional ids.
+    pub(crate) async fn expire_now(&self) -> Result<(), ErrorCode> {
+        self.shards.send_to_all(&AbortTimedOut).await?;
+        self.shards.send_to_all(&RemoveExpiredIds).await.map(drop)
     }
 
     /// The number of transactional ids in each state, in all loaded partitions.

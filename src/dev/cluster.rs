@@ -25,9 +25,10 @@ use crate::base::{NodeId, ProducerId};
 use crate::config::BrokerConfig;
 use crate::config::listeners::HttpAddress;
 use crate::controller::requests::BrokerExited;
+use crate::log::record_ages;
 use crate::metadata::image::MetadataImage;
-use crate::os::clock;
 use crate::os::tasks::Tasks;
+use crate::os::{clock, clock_jumps};
 use crate::server::node::DevParts;
 
 /// The longest time for which one change keeps others waiting.
@@ -147,6 +148,10 @@ impl Cluster {
         brokers
     }
 
+    pub(super) fn running_ids(&self) -> Vec<NodeId> {
+        self.running_brokers().iter().map(|it| it.id).collect()
+    }
+
     /// The node of the controller, which is the first one.
     pub(super) fn controller(&self) -> Result<Arc<DevNode>, NotRunning> {
         let first = self.configs.keys().next();
@@ -198,6 +203,8 @@ impl Cluster {
         info!("resetting the cluster");
         self.crash_all().await;
         self.requests.clear();
+        clock_jumps::clear();
+        record_ages::retain_topics(|_| false);
         self.data.reset().await?;
         let started = self.start().await;
         if started.is_err() {
@@ -219,7 +226,7 @@ impl Cluster {
             }
             Some(_) | None => self.launch(id).await?,
         }
-        let running: Vec<_> = self.running_brokers().iter().map(|it| it.id).collect();
+        let running = self.running_ids();
         let in_sync = self.wait_for_metadata(|image| is_in_sync(image, id, &running));
         self.node(id)?.while_running(in_sync).await?;
         Ok(())

@@ -6,14 +6,26 @@
 //! - `data_dir`: the directories of the nodes, and the proof that no normal node has used them.
 //! - `node`: one start of a node, on threads of its own.
 //! - `cluster`: starts, stops and resets the nodes.
+//! - `pending`: repeats a check until it succeeds.
+//! - `services`: reaches the controller, leaders and coordinators without a listener.
+//! - `settle`: waits for the replication and the markers that follow a response.
+//! - `expiry`: advances the clock, and runs retention, compaction and expiry.
+//! - `leaders`: moves the leader of a partition.
+//! - `progress`: the conditions that tests wait for.
 //! - `control`: the HTTP API.
 
 mod cluster;
 mod control;
 mod data_dir;
+mod expiry;
+mod leaders;
 mod node;
 mod options;
+mod pending;
 mod ports;
+mod progress;
+mod services;
+mod settle;
 
 pub(crate) use self::cluster::Cluster;
 pub(crate) use self::control::{ControlServer, parse_host};

@@ -2,12 +2,14 @@
 //! opened until the logs are closed.
 //!
 //! - `server`: accepts connections, and limits their number.
+//! - `client_connection`: shows a handler that its client has left.
 //! - `deadline`: limits the time that a client may take.
 //! - `routes`: the paths, and the headers of responses.
 //! - `view`: the parts of the node that handlers read.
 //! - `health`: the health checks.
 //! - `metrics`: metrics for Prometheus.
 
+mod client_connection;
 mod deadline;
 mod health;
 mod metrics;
@@ -15,6 +17,7 @@ mod routes;
 mod server;
 mod view;
 
+pub(crate) use self::client_connection::ClientConnection;
 pub(crate) use self::health::{ACCEPT_UNAVOIDABLE, Answer, FREE_BYTES_MIN, Question};
 pub(crate) use self::metrics::metrics_as_markdown;
 pub(crate) use self::server::HttpServer;

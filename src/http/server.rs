@@ -13,13 +13,17 @@ use std::time::Duration;
 
 use axum::Router;
 use futures_util::FutureExt;
+use hyper::Request;
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 use tracing::{debug, error, info, warn};
 
+use super::client_connection::ClientConnection;
 use super::deadline::DeadlineStream;
 use super::routes;
 use super::view::NodeView;
@@ -51,7 +55,7 @@ impl HttpServer {
     pub(crate) async fn start(address: &HttpAddress, node: Arc<NodeView>) -> io::Result<Self> {
         let socket = Self::bind(address).await?;
         let address = socket.local_addr()?;
-        let server = Self::serve(socket, routes::router(node))?;
+        let server = Self::listen(socket, routes::router(node), false)?;
         info!("serving metrics at http://{address}/metrics");
         Ok(server)
     }
@@ -62,11 +66,16 @@ impl HttpServer {
         net::bind(address, SOCKET_OPTIONS)
     }
 
-    /// Opens the port, and serves these routes.
+    /// Opens the port, and serves these routes. Each request has its [`ClientConnection`].
     pub(crate) fn serve(socket: BoundSocket, router: Router) -> io::Result<Self> {
+        Self::listen(socket, router, true)
+    }
+
+    fn listen(socket: BoundSocket, router: Router, shares_sockets: bool) -> io::Result<Self> {
         let listener = socket.listen()?;
         let connections = Arc::new(Connections {
             router,
+            shares_sockets,
             open: Mutex::default(),
             log_limit: LogLimit::default(),
         });
@@ -90,6 +99,8 @@ impl Drop for HttpServer {
 /// What all connections share.
 struct Connections {
     router: Router,
+    /// Whether handlers get a [`ClientConnection`], which takes a file descriptor.
+    shares_sockets: bool,
     /// The signal that closes each open connection; the oldest is first.
     open: Mutex<VecDeque<Arc<Notify>>>,
     log_limit: LogLimit,
@@ -144,7 +155,18 @@ impl Connections {
     }
 
     async fn serve(&self, stream: TcpStream, peer: SocketAddr) {
-        let service = TowerToHyperService::new(self.router.clone());
+        let client = self.shares_sockets.then(|| ClientConnection::of(&stream));
+        let client = match client.transpose() {
+            Ok(client) => client,
+            Err(error) => return warn!(%error, "cannot accept an HTTP connection"),
+        };
+        let routes = TowerToHyperService::new(self.router.clone());
+        let service = service_fn(move |mut request: Request<Incoming>| {
+            if let Some(client) = &client {
+                request.extensions_mut().insert(client.clone());
+            }
+            routes.call(request)
+        });
         let connection = http1::Builder::new()
             // `nc` closes its half of the connection after the request.
             .half_close(true)

@@ -20,10 +20,12 @@ use super::producers::{
     TransactionVerification, TransactionalWrite, VerificationGuard,
 };
 use super::read::{LogReader, SharedState};
+use super::record_ages::{self, RecordAges};
 use super::rejection::{Rejection, RejectionReason};
 use super::segment::{AppendedBatch, Segment};
 use super::validator::ValidatedBatch;
 use crate::base::{LeaderEpoch, TopicId, TopicPartition};
+use crate::os::clock_jumps;
 use crate::os::disk::with_suffix;
 use crate::protocol::records::batch::{Batch, BatchHeader};
 use crate::protocol::records::control::ControlRecord;
@@ -224,9 +226,14 @@ impl Log {
     /// time at which the next producer expires.
     pub(crate) fn expire_producers(&mut self, now_ms: i64) -> Option<i64> {
         let after_ms = self.config().producer_id_expiration_ms;
+        let ages = RecordAges::of(&self.partition);
+        let aged = |timestamp_ms: i64, offset| match offset {
+            Some(offset) => ages.aged(timestamp_ms, offset),
+            None => timestamp_ms.saturating_sub(clock_jumps::since_ms(timestamp_ms)),
+        };
         self.producers
-            .remove_idle_since(now_ms.saturating_sub(after_ms));
-        let oldest_ms = self.producers.oldest_idle_timestamp()?;
+            .remove_idle_since(now_ms.saturating_sub(after_ms), aged);
+        let oldest_ms = self.producers.oldest_idle_timestamp(aged)?;
         Some(oldest_ms.saturating_add(after_ms))
     }
 
@@ -266,6 +273,7 @@ impl Log {
         context: AppendContext,
     ) -> Result<LogAppendInfo, AppendError> {
         let batch = context.place(batch, self.log_end_offset());
+        record_ages::note_append(&self.partition, batch.header.base_offset);
         let header = batch.header;
         let reject = |reason| Rejection::with_log_start(reason, self.log_start_offset());
         let marker =

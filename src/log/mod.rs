@@ -8,6 +8,7 @@
 //! - [`copied_batches`]: appends the batches of another log
 //! - [`read`]: reads it without locking it
 //! - [`record_time`]: finds the timestamp at an offset
+//! - [`record_count`]: counts the records that consumers get
 //! - [`validator`]: checks a batch before a leader appends it
 //! - [`rejection`]: why a batch is not appended
 //! - [`prepare`]: stores directory and topic id before a batch
@@ -16,6 +17,7 @@
 //! - [`flush`]: makes appended batches durable
 //! - [`truncate`]: removes the newest batches
 //! - [`retention`]: removes the oldest segments
+//! - [`record_ages`]: the age that jumps of the clock add to records
 //! - [`config`]: its options
 //! - [`leader_epochs`]: the first offset of each leader epoch
 //! - [`producers`]: the sequences and open transactions of its producers
@@ -62,6 +64,8 @@ mod prepare;
 pub(crate) mod producers;
 pub(crate) mod read;
 mod rebuild_producers;
+pub(crate) mod record_ages;
+mod record_count;
 mod record_time;
 pub(crate) mod recovery;
 pub(crate) mod rejection;

@@ -4,6 +4,7 @@
 use super::fault::Fault;
 use super::log::{AppendContext, AppendError, Log, LogAppendInfo};
 use super::producers::AppendDecision;
+use super::record_ages;
 use super::validator::ValidatedBatch;
 use crate::protocol::records::batch::BatchHeader;
 
@@ -74,6 +75,7 @@ impl Log {
         for (head, batch) in heads.iter().zip(&placed) {
             pieces.extend([&head[..], batch.records]);
         }
+        record_ages::note_append(&self.partition, self.log_end_offset());
         (self.is_modified, self.active_state.had_appends) = (true, true);
         self.active_segment().write_at_end(&pieces)?;
         for batch in &placed {

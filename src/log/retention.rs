@@ -13,6 +13,7 @@ use super::config::LogConfig;
 use super::fault::Fault;
 use super::log::{DeletedFiles, Log};
 use super::read::LogReader;
+use super::record_ages::RecordAges;
 use super::segment::Segment;
 
 /// The maximum number of segments deleted at once. More segments are left to the next round.
@@ -176,15 +177,16 @@ impl LogReader {
     /// Verifies the timestamps of old segments against their batches, because a damaged time index
     /// could cause a deletion too early. Must run before [`Log::delete_old_segments`], without
     /// locking the log.
-    pub(crate) fn verify_segment_ages(&self, now_ms: i64) -> Result<(), Fault> {
+    pub(crate) fn verify_segment_ages(&self, now_ms: i64, ages: &RecordAges) -> Result<(), Fault> {
         let Some(age_ms) = RetentionLimits::from_config(&self.config()).age_ms else {
             return Ok(());
         };
         let segments = self.segment_files();
         // The largest timestamp of the active segment is known without its index.
         let closed = segments.len().saturating_sub(1).min(DELETED_SEGMENTS_MAX);
-        for segment in &segments[..closed] {
-            let too_old = |ms: i64| now_ms.saturating_sub(ms) > age_ms;
+        for (segment, next) in segments.iter().zip(&segments[1..=closed]) {
+            let last = next.base_offset - 1;
+            let too_old = |ms: i64| now_ms.saturating_sub(ages.aged(ms, last)) > age_ms;
             let indexed = segment.max_timestamp()?;
             if !too_old(indexed.timestamp) {
                 break;
@@ -253,7 +255,7 @@ impl Log {
             largest_timestamp_ms: i64::MAX,
         });
         let mut segments: Vec<SegmentStats> = stats.collect();
-        let mut known = 0;
+        let (mut known, ages) = (0, RecordAges::of(&self.partition));
         loop {
             let plan = plan_retention(&segments, limits, status);
             let oldest = plan.segments_to_delete.len();
@@ -263,7 +265,8 @@ impl Log {
             let count = (oldest + 1).max(2 * known).min(segments.len());
             let both = segments.iter_mut().zip(&self.segments);
             for (stats, segment) in both.take(count).skip(known.max(oldest)) {
-                stats.largest_timestamp_ms = self.largest_timestamp_ms(segment, status.now_ms)?;
+                let largest_ms = self.largest_timestamp_ms(segment, status.now_ms)?;
+                stats.largest_timestamp_ms = ages.aged(largest_ms, stats.next_offset - 1);
             }
             known = count;
         }

@@ -8,6 +8,7 @@ use super::config::LogConfig;
 use super::fault::{Fault, WithPath};
 use super::layout::{self, SegmentFile};
 use super::log::Log;
+use super::record_ages::RecordAges;
 use super::segment::Segment;
 use crate::protocol::records::batch::BatchHeader;
 
@@ -67,6 +68,22 @@ impl Log {
             > config
                 .segment_ms
                 .saturating_sub(self.active_state.jitter_ms))
+    }
+
+    /// Closes the active segment if jumps of the clock have made it exceed `segment.ms`, and returns
+    /// whether they have. The timestamp of the next batch would not show these jumps.
+    pub(crate) fn roll_if_aged(&mut self, ages: &RecordAges, now_ms: i64) -> Result<bool, Fault> {
+        let segment = Arc::clone(self.active_segment());
+        let added_ms = ages.added_ms(segment.base_offset);
+        if added_ms == 0 || segment.size() == 0 {
+            return Ok(false);
+        }
+        let (config, aged_ms) = (self.config(), now_ms.saturating_add(added_ms));
+        let is_aged = self.exceeds_segment_ms(&segment, aged_ms, &config, aged_ms)?;
+        if is_aged {
+            self.roll(self.log_end_offset(), now_ms)?;
+        }
+        Ok(is_aged)
     }
 
     pub(crate) fn roll(&mut self, base_offset: i64, now_ms: i64) -> Result<(), Fault> {

@@ -282,7 +282,7 @@ pub(crate) fn clean_with_callbacks(
 ) -> Result<CompactionStats, CleaningError> {
     let reader = log.lock().reader();
     let stable = reader.last_stable_offset(reader.log_end_offset());
-    let range = reader.cleanable_range(stable, from, now_ms)?;
+    let range = reader.cleanable_range(stable, from, now_ms, &Default::default())?;
     cleaner::clean_log(CleaningJob {
         keeps_expired: false,
         log,

@@ -22,8 +22,8 @@ use tokio::select;
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use crate::base::FastMap;
-use crate::os::clock;
 use crate::os::tasks::Tasks;
+use crate::os::{clock, clock_jumps};
 
 use super::handle::{Handle, InlineResult, InlineRunner, QueuedEvent, Reply, WeakHandle};
 use super::journal::{CommitFuture, Journal, LeadershipLost, NotAppended};
@@ -582,11 +582,17 @@ where
     }
 
     fn now(&self) -> Now {
-        Now {
-            instant: clock::now(),
-            wall_ms: clock::wall_ms(),
-            end_offset: self.journal.end_offset(),
-        }
+        now(self.journal.end_offset())
+    }
+}
+
+/// The current time, for a state machine whose log ends at `end_offset`.
+pub(crate) fn now(end_offset: i64) -> Now {
+    Now {
+        instant: clock::now(),
+        wall_ms: clock::wall_ms(),
+        end_offset,
+        jumps_since_ms: clock_jumps::since_ms,
     }
 }
 

@@ -59,6 +59,16 @@ pub(crate) struct Now {
     pub(crate) wall_ms: i64,
     /// The offset of the next record to be appended.
     pub(crate) end_offset: i64,
+    /// Returns how far a test has advanced the clock since an earlier value of `wall_ms`.
+    pub(crate) jumps_since_ms: fn(i64) -> i64,
+}
+
+impl Now {
+    /// The age of something that was stored at an earlier value of `wall_ms`, for its expiry.
+    pub(crate) fn age_ms(&self, stored_ms: i64) -> i64 {
+        let real_ms = self.wall_ms.saturating_sub(stored_ms);
+        real_ms.saturating_add((self.jumps_since_ms)(stored_ms))
+    }
 }
 
 /// The result of handling one event.

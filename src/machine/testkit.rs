@@ -46,6 +46,7 @@ impl<M: Machine> Scenario<M> {
             instant,
             wall_ms: 1_700_000_000_000,
             end_offset: 0,
+            jumps_since_ms: |_| 0,
         };
         Self {
             machine: make(now),
@@ -117,6 +118,11 @@ impl<M: Machine> Scenario<M> {
             self.apply_outcome(None, outcome);
         }
         self.advance_to(end);
+    }
+
+    /// Sets the jumps of the clock, which let no timer expire.
+    pub(crate) fn jumps(&mut self, since_ms: fn(i64) -> i64) {
+        self.now.jumps_since_ms = since_ms;
     }
 
     /// Rebuilds the state machine from its records and asserts that its durable state is unchanged.

@@ -4,6 +4,7 @@
 
 pub(crate) mod allocator;
 pub(crate) mod clock;
+pub(crate) mod clock_jumps;
 pub(crate) mod code_pages;
 pub(crate) mod container;
 pub(crate) mod disk;

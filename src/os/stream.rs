@@ -34,6 +34,18 @@ impl TcpStream {
         }
     }
 
+    /// Another handle of the same socket, as dup(2) returns it.
+    pub(crate) fn try_clone(&self) -> io::Result<Self> {
+        match self {
+            Self::Real(stream) => {
+                let copy = SockRef::from(stream).try_clone()?;
+                tokio::net::TcpStream::from_std(copy.into()).map(Self::Real)
+            }
+            #[cfg(test)]
+            Self::Simulated(_) => Err(io::ErrorKind::Unsupported.into()),
+        }
+    }
+
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
         match self {
             Self::Real(stream) => stream.local_addr(),

@@ -11,7 +11,7 @@ use super::background_work::{BackgroundWork, PendingDeletion};
 use super::cleaner_stats;
 use super::fault::PartitionFault;
 use super::partition::Partition;
-use super::partition::config::duration_from_ms;
+use super::partition::config::{duration_from_ms, partition_config};
 use super::partition::replica_move::MoveQueue;
 use super::quota::{ReplicationQuota, Side};
 use super::traffic::{DepartedTraffic, TrafficCounts};
@@ -135,6 +135,13 @@ impl ReplicaManager {
         let image = self.effective_image.borrow();
         let registration = image.partition_by_id(topic, index)?;
         Some((registration.leader, registration.leader_epoch))
+    }
+
+    /// `min.insync.replicas` of any topic.
+    pub(crate) fn min_in_sync(&self, image: &MetadataImage, topic: &str) -> usize {
+        partition_config(&self.options, image, topic)
+            .isr_limits
+            .min_in_sync
     }
 
     /// All partitions that have a replica on this node.

@@ -17,14 +17,13 @@ use crate::controller::Controller;
 use crate::controller::audit::AuditEntry;
 use crate::controller::requests::{Event, WriteRecords};
 use crate::controller::state::ControllerSettings;
+use crate::machine::Machine;
 use crate::machine::driver::{self, Limits};
 use crate::machine::handle::Handle;
 use crate::machine::journal::Journal;
-use crate::machine::{Machine, Now};
 use crate::metadata::bootstrap;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::record::Record;
-use crate::os::clock;
 use crate::os::tasks::Tasks;
 use crate::quorum::QuorumView;
 
@@ -132,11 +131,7 @@ fn spawn_controller<J>(
 where
     J: Journal<Record = <Controller as Machine>::Record> + 'static,
 {
-    let now = Now {
-        instant: clock::now(),
-        wall_ms: clock::wall_ms(),
-        end_offset: journal.end_offset(),
-    };
+    let now = driver::now(journal.end_offset());
     let machine = Controller::new(
         MetadataImage::clone(image),
         kraft_version,

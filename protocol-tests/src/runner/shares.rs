@@ -12,6 +12,7 @@ use super::schedule::Share;
 const SHARES: &[(&str, Share)] = &[
     ("first_record_is_served_within_60_ms", Share::WholeMachine),
     ("three_nodes_take_a_record_within_150_ms", Share::WholeMachine),
+    ("a_week_passes_in_under_a_second", Share::WholeMachine),
     ("compacted_logs_are_the_same_as_with_kafka", Share::OneCore),
     ("unit::sim::seeds", Share::OneCore),
     ("a_java_group_migrates_back_to_the_classic_protocol", Share::OneCore),

@@ -95,7 +95,6 @@ impl FaultTable {
     }
 
     /// The number of hits of a rule, as a channel that closes when the rule is deleted.
-    #[cfg_attr(not(test), expect(dead_code, reason = "no route waits for hits yet"))]
     pub(crate) fn watch_hits(&self, id: FaultId) -> Option<watch::Receiver<u64>> {
         Some(self.state.lock().rules.get(&id)?.hits.subscribe())
     }

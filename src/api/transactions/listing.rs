@@ -18,7 +18,7 @@ use crate::api::text::{to_arc_str, to_str_bytes, topic_name};
 use crate::base::re2::TopicRegex;
 use crate::coordinator::txn::records::TxnState;
 use crate::coordinator::txn::requests::{DescribeTransaction, ListedTransaction};
-use crate::os::{clock, tasks};
+use crate::os::{clock, clock_jumps, tasks};
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::acl::{Operation, Resource};
 
@@ -118,11 +118,15 @@ fn filtered(
     let states: BTreeSet<&str> = request.state_filters.iter().map(StrBytes::as_str).collect();
     let producers: BTreeSet<i64> = request.producer_id_filters.iter().map(|id| id.0).collect();
     let now_ms = clock::wall_ms();
+    let age_ms = |ms| {
+        now_ms
+            .saturating_sub(ms)
+            .saturating_add(clock_jumps::since_ms(ms))
+    };
     all.retain(|it| {
         (states.is_empty() || states.contains(it.state.name()))
             && (producers.is_empty() || producers.contains(&it.producer_id.0))
-            && (request.duration_filter < 0
-                || now_ms.saturating_sub(it.started_ms) > request.duration_filter)
+            && (request.duration_filter < 0 || age_ms(it.started_ms) > request.duration_filter)
             && pattern
                 .as_ref()
                 .is_none_or(|pattern| pattern.matches(&as_ascii(&it.transactional_id)))

@@ -175,6 +175,10 @@ impl GroupMachine {
                 self.store_regexes(ctx, req);
                 Answer::StoreResolvedRegexes(())
             }
+            Event::ExpireOffsets(_) => {
+                self.expire_offsets(ctx);
+                Answer::ExpireOffsets(())
+            }
             Event::DeleteTopicOffsets(req) => {
                 self.delete_topic_offsets(ctx, req);
                 Answer::DeleteTopicOffsets(())

@@ -261,7 +261,6 @@ impl GroupMachine {
     pub(super) fn expire_offsets(&mut self, ctx: &mut EventContext) {
         ctx.outcome.is_divisible = true;
         let keep_ms = i64::from(self.config().offsets_retention_minutes) * 60_000;
-        let now_ms = ctx.now.wall_ms;
         for (id, group) in &self.groups {
             let expiration = group.offset_expiration();
             let mut keeps_any = self.offsets.has_pending(id);
@@ -270,7 +269,7 @@ impl GroupMachine {
                 let is_subscribed = group.is_subscribed_to(topic);
                 for (partition, stored) in partitions {
                     let stays = is_subscribed
-                        || !expiration.is_expired(&stored.value, now_ms, keep_ms)
+                        || !expiration.is_expired(&stored.value, ctx.now, keep_ms)
                         || self.offsets.is_pending(id, topic, *partition);
                     if stays {
                         keeps_any = true;

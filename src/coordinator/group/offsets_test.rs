@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::records::{GroupRecord, NO_EXPIRY};
-use super::requests::{DeleteOffsets, DeleteTopicOffsets};
+use super::requests::{DeleteOffsets, DeleteTopicOffsets, ExpireOffsets};
 use super::scenario::{GroupScenario, JoinOptions, TOPIC, arc, new_group, secs, stable_group};
 use crate::base::{LeaderEpoch, TopicId, Uuid};
 use crate::machine::Machine;
@@ -395,6 +395,20 @@ fn offsets_of_subscribed_topics_do_not_expire() {
         stays_for_days(&mut it, &member, 8);
         assert_eq!(it.committed_offset(), kept);
     }
+}
+
+#[test]
+fn jumps_of_the_clock_count_for_the_retention_time_of_a_commit() {
+    let mut it = new_group();
+    let mut request = it.commit_request("", -1, 5);
+    request.retention_ms = Some(1000);
+    it.requests(request).unwrap();
+    it.scenario.jumps(|_| 999);
+    it.requests(ExpireOffsets);
+    assert_eq!(it.committed_offset(), 5);
+    it.scenario.jumps(|_| 1000);
+    it.requests(ExpireOffsets);
+    assert_eq!(it.committed_offset(), -1);
 }
 
 #[test]

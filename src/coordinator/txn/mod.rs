@@ -212,9 +212,8 @@ impl TxnMachine {
             .iter()
             .filter(|(_, it)| it.stored.state == TxnState::Ongoing);
         let has_open = open.clone().next().is_some();
-        let late = open.filter(|(_, it)| {
-            step.now.wall_ms.saturating_sub(it.stored.started_ms) > it.stored.timeout_ms.into()
-        });
+        let late = open
+            .filter(|(_, it)| step.now.age_ms(it.stored.started_ms) > it.stored.timeout_ms.into());
         let late = late.map(|(id, _)| id.clone()).collect();
         if has_open {
             self.schedule_checks(step.now);
@@ -246,9 +245,8 @@ impl TxnMachine {
     }
 
     fn remove_expired(&mut self, step: &mut Step) {
-        let limit = step.now.wall_ms - self.settings.expiration_ms;
         let is_expired = |it: &Transaction| {
-            it.updated_ms <= limit
+            step.now.age_ms(it.updated_ms) >= self.settings.expiration_ms
                 && matches!(it.state, TxnState::Empty | TxnState::Complete { .. })
         };
         let expired = self.ids.iter().filter(|(_, it)| is_expired(&it.stored));
@@ -335,6 +333,14 @@ impl Machine for TxnMachine {
                 let answer = Answer::CountTransactions(self.count_by_state());
                 step.outcome.immediate_responses.push((request_id, answer));
                 return step.outcome;
+            }
+            Event::AbortTimedOut(_) => {
+                self.abort_timed_out(&mut step);
+                Answer::AbortTimedOut(())
+            }
+            Event::RemoveExpiredIds(_) => {
+                self.remove_expired(&mut step);
+                Answer::RemoveExpiredIds(())
             }
             Event::MarkersMissing(MarkersMissing(id, partitions)) => {
                 self.unmarked.insert(id, partitions);

@@ -125,7 +125,7 @@ impl Transaction {
         })
     }
 
-    pub(super) fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
         self.topics.iter().flatten().flat_map(|topic| {
             topic
                 .partitions

@@ -18,6 +18,8 @@ define_requests! {
     DescribeTransaction -> Option<Transaction>;
     CountTransactions -> BTreeMap<&'static str, u64>;
     ListTransactions -> Vec<ListedTransaction>;
+    AbortTimedOut -> ();
+    RemoveExpiredIds -> ();
 }
 
 /// A producer id with one of its epochs.
@@ -120,6 +122,14 @@ pub(crate) struct CountTransactions;
 
 #[derive(Clone, Debug)]
 pub(crate) struct ListTransactions;
+
+/// Checks the timeouts of open transactions now, ahead of the periodic check.
+#[derive(Clone, Debug)]
+pub(crate) struct AbortTimedOut;
+
+/// Removes expired transactional ids now, ahead of the periodic check.
+#[derive(Clone, Debug)]
+pub(crate) struct RemoveExpiredIds;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ListedTransaction {

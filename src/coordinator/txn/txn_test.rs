@@ -346,6 +346,24 @@ fn an_unused_id_expires_and_leaves_no_timer() {
 }
 
 #[test]
+fn jumps_of_the_clock_count_for_the_timeout_and_the_expiry() {
+    let (mut story, ann) = story(2);
+    story.adds(ann, 0, ByLeader).unwrap();
+    story.jumps(|_| 25_000);
+    story.asks(requests::AbortTimedOut);
+    assert_eq!(story.state(), Some("Ongoing"));
+    story.jumps(|_| 25_001);
+    story.asks(requests::AbortTimedOut);
+    assert_eq!(story.marks().marker.commit, ABORT);
+    story.asks(requests::RemoveExpiredIds);
+    assert_eq!(story.state(), Some("CompleteAbort"));
+    story.jumps(|_| 1_000_000);
+    story.asks(requests::RemoveExpiredIds);
+    assert_eq!(story.state(), None);
+    story.reloads();
+}
+
+#[test]
 fn a_damaged_record_is_refused_or_survives_a_round_trip() {
     let (mut story, ann) = story(2);
     story.adds(ann, 0, ByLeader).unwrap();

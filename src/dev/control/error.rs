@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use tracing::warn;
 
 use crate::dev::node::NotRunning;
+use crate::dev::pending::Pending;
 use crate::dev::{cluster, data_dir};
 use crate::os::log_limit::LogLimit;
 
@@ -43,6 +44,15 @@ impl ApiError {
     /// The state of the cluster does not allow the request.
     pub(super) fn conflict(code: &'static str, message: impl Display) -> Self {
         Self::new(StatusCode::CONFLICT, code, message)
+    }
+
+    /// The cluster has not reached a state in time. The body gets the details as further fields.
+    pub(super) fn timeout(outcome: &str, pending: Pending) -> Self {
+        let mut error = Self::conflict("timeout", format_args!("{outcome}: {}", pending.reason));
+        for (name, value) in pending.details {
+            error.body[name] = value;
+        }
+        error
     }
 }
 

@@ -8,17 +8,23 @@
 //! - `nodes`: lists, stops and starts nodes, and sets their addresses.
 //! - `faults`: the rules for the requests of clients.
 //! - `requests`: the journal of these requests.
+//! - `clock`: reads and advances the clock.
+//! - `leaders`: moves leaders and coordinators.
+//! - `wait`: waits for a condition.
 //! - `reset`: returns to the declared resources.
 
+mod clock;
 mod error;
 mod faults;
 mod guard;
 mod json;
+mod leaders;
 mod nodes;
 mod requests;
 mod reset;
 mod route;
 mod server;
+mod wait;
 
 pub(crate) use self::guard::parse_host;
 pub(crate) use self::server::ControlServer;

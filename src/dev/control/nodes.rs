@@ -108,6 +108,7 @@ async fn start(
     let id = broker_id(&cluster, id)?;
     let started = cluster.change(move |cluster| async move {
         cluster.start_node(id).await?;
+        cluster.catch_up_with_clock(cluster.node(id)?).await;
         Ok(describe(&cluster))
     });
     started.await

@@ -12,7 +12,7 @@ use axum::middleware::{from_fn_with_state, map_request};
 
 use super::error::ApiError;
 use super::route::Route;
-use super::{faults, guard, nodes, requests, reset};
+use super::{clock, faults, guard, leaders, nodes, requests, reset, wait};
 use crate::config::listeners::HttpAddress;
 use crate::dev::cluster::Cluster;
 use crate::http::HttpServer;
@@ -29,6 +29,9 @@ fn routes() -> Vec<Route> {
     routes.extend(nodes::routes());
     routes.extend(requests::routes());
     routes.extend(reset::routes());
+    routes.extend(clock::routes());
+    routes.extend(leaders::routes());
+    routes.extend(wait::routes());
     routes
 }
 

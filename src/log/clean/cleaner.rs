@@ -25,8 +25,10 @@ use crate::log::fault::{Fault, WithPath};
 use crate::log::log::{DeletedFiles, Log, parse_marker};
 use crate::log::producers::LastRecord;
 use crate::log::read::LogReader;
+use crate::log::record_ages::RecordAges;
 use crate::log::segment::scan::{BatchScanner, ScannedBatch};
 use crate::log::segment::{AppendedBatch, Segment};
+use crate::os::clock_jumps;
 use crate::os::disk::File;
 use crate::protocol::records::batch::{BadBatch, Batch, BatchHeader};
 use crate::protocol::records::legacy::{self, LegacyBatch};
@@ -105,14 +107,15 @@ impl LogReader {
         last_stable: i64,
         cleaned_to: Option<i64>,
         now_ms: i64,
+        ages: &RecordAges,
     ) -> Result<CleanableRange, Fault> {
         let config = self.config();
         let segments = self.segment_files();
         let (active, closed) = segments.split_last().expect("a log has a segment");
         let wants_first = config.max_compaction_lag_ms != i64::MAX;
-        let describe = |segment: &Arc<Segment>| {
+        let describe = |(segment, next): (&Arc<Segment>, &Arc<Segment>)| {
             let newest_ms = match config.min_compaction_lag_ms > 0 {
-                true => segment.largest_timestamp_ms()?,
+                true => ages.aged(segment.largest_timestamp_ms()?, next.base_offset - 1),
                 false => -1,
             };
             let is_dirty = cleaned_to.is_none_or(|offset| segment.base_offset >= offset);
@@ -124,10 +127,11 @@ impl LogReader {
                 base_offset: segment.base_offset,
                 size: segment.size(),
                 newest_ms,
-                first_ms: first.map(|first| first.max_timestamp),
+                first_ms: first.map(|first| ages.aged(first.max_timestamp, first.base_offset)),
             })
         };
-        let closed: Result<Vec<ClosedSegment>, Fault> = closed.iter().map(describe).collect();
+        let closed = closed.iter().zip(&segments[1..]).map(describe);
+        let closed: Result<Vec<ClosedSegment>, Fault> = closed.collect();
         let compaction = CompactionConfig {
             min_ratio: config.min_cleanable_ratio,
             min_lag_ms: config.min_compaction_lag_ms,
@@ -187,6 +191,7 @@ pub(crate) fn clean_log(mut job: CleaningJob<'_>) -> Result<CompactionStats, Cle
         } else {
             job.now_ms
         },
+        delete_retention_ms: config.delete_retention_ms,
         new_horizon_ms: job.now_ms.saturating_add(config.delete_retention_ms),
         end,
         legacy_horizon_ms,
@@ -354,6 +359,7 @@ struct SegmentCleaner<'a> {
     producers: HashMap<i64, LastRecord>,
     /// Tombstones and markers are removed if their delete horizon is not after this time.
     expired_until_ms: i64,
+    delete_retention_ms: i64,
     new_horizon_ms: i64,
     /// The end of the compacted part. The batch before it is kept at least as a header, to preserve
     /// the log end offset.
@@ -460,8 +466,7 @@ impl SegmentCleaner<'_> {
         let batch = parse_batch(segment, scan, found)?;
         self.stats.records_read += u64::try_from(header.records_count).unwrap_or(0);
         let retention = self.retention_of_batch(&batch, out)?;
-        let horizon = header.delete_horizon_ms();
-        let keeps_tombstones = horizon.is_none_or(|horizon| self.expired_until_ms < horizon);
+        let keeps_tombstones = !self.is_past_horizon(&header);
         let filtered = filter::filter_batch(&batch, retention, |offset, record| {
             let is_needed = record.value.is_some() || keeps_tombstones;
             is_record_retained(
@@ -564,11 +569,7 @@ impl SegmentCleaner<'_> {
         let (discard, is_obsolete_marker) = if header.is_control() {
             let marker = parse_marker(header, batch.records_bytes()).flatten();
             match self.txns.on_control_batch(header, marker) {
-                MarkerDecision::Obsolete => {
-                    let horizon = header.delete_horizon_ms();
-                    let over = horizon.is_some_and(|horizon| horizon <= self.expired_until_ms);
-                    (over, true)
-                }
+                MarkerDecision::Obsolete => (self.is_past_horizon(header), true),
                 MarkerDecision::Keep(aborted) => {
                     if let Some(aborted) = aborted {
                         out.segment.txn_index.append(aborted)?;
@@ -585,6 +586,14 @@ impl SegmentCleaner<'_> {
             retain_empty: self.is_last_batch_of_producer(header)
                 || header.next_offset() == self.end,
             new_delete_horizon_ms: self.new_horizon_ms,
+        })
+    }
+
+    /// Whether the time has come to remove the tombstones or the marker of a batch.
+    fn is_past_horizon(&self, header: &BatchHeader) -> bool {
+        header.delete_horizon_ms().is_some_and(|horizon_ms| {
+            let set_at_ms = horizon_ms.saturating_sub(self.delete_retention_ms);
+            horizon_ms.saturating_sub(clock_jumps::since_ms(set_at_ms)) <= self.expired_until_ms
         })
     }
 

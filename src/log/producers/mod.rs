@@ -76,10 +76,20 @@ impl Producer {
         }
     }
 
-    fn is_idle_since(&self, deadline: i64) -> bool {
-        self.txn_first_offset.is_none() && self.last_timestamp <= deadline
+    /// The time of the last activity; `None` during a transaction.
+    fn idle_since(&self, aged: impl Aged) -> Option<i64> {
+        let last = self.batches.last();
+        let last = last.filter(|batch| batch.timestamp == self.last_timestamp);
+        let is_idle = self.txn_first_offset.is_none();
+        is_idle.then(|| aged(self.last_timestamp, last.map(|batch| batch.last_offset)))
     }
 }
+
+/// Moves a timestamp back by the later jumps of the clock. The timestamp of a client comes with the
+/// offset of its record.
+pub(crate) trait Aged: Fn(i64, Option<i64>) -> i64 + Copy {}
+
+impl<F: Fn(i64, Option<i64>) -> i64 + Copy> Aged for F {}
 
 /// The source of an append, which decides what is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -209,7 +219,10 @@ impl Producers {
         let mut producers = Self::default();
         for one in stored {
             let producer = from_stored(one);
-            if producer.is_idle_since(deadline) {
+            if producer
+                .idle_since(|ms, _| ms)
+                .is_some_and(|ms| ms <= deadline)
+            {
                 continue;
             }
             if let Some(first) = producer.txn_first_offset {
@@ -320,18 +333,18 @@ impl Producers {
     }
 
     /// Removes producers and verifications that were idle since `deadline`.
-    pub(crate) fn remove_idle_since(&mut self, deadline: i64) {
-        self.by_id.retain(|_, one| !one.is_idle_since(deadline));
-        self.verifications.retain(|_, one| one.timestamp > deadline);
+    pub(crate) fn remove_idle_since(&mut self, deadline: i64, aged: impl Aged) {
+        self.by_id
+            .retain(|_, one| one.idle_since(aged).is_none_or(|ms| ms > deadline));
+        self.verifications
+            .retain(|_, one| aged(one.timestamp, None) > deadline);
     }
 
     /// The time of the last activity of the producer or verification that expires next.
-    pub(crate) fn oldest_idle_timestamp(&self) -> Option<i64> {
-        let producers = self.by_id.values();
-        let idle = producers.filter(|one| one.txn_first_offset.is_none());
+    pub(crate) fn oldest_idle_timestamp(&self, aged: impl Aged) -> Option<i64> {
+        let idle = self.by_id.values().filter_map(|one| one.idle_since(aged));
         let verifications = self.verifications.values();
-        idle.map(|one| one.last_timestamp)
-            .chain(verifications.map(|one| one.timestamp))
+        idle.chain(verifications.map(|one| aged(one.timestamp, None)))
             .min()
     }
 

@@ -219,9 +219,9 @@ fn idle_producers_expire_unless_a_transaction_is_open() {
     producers
         .append(with_producer(2, transactional(batch(0, 0, 1, 1))))
         .unwrap();
-    producers.remove_idle_since(999);
+    producers.remove_idle_since(999, |ms, _| ms);
     assert_eq!(producers.len(), 2);
-    producers.remove_idle_since(5000);
+    producers.remove_idle_since(5000, |ms, _| ms);
     assert_eq!(producers.active_producers()[0].producer_id, 2);
     assert_eq!(producers.active_producers()[0].txn_start_offset, Some(1));
     assert_eq!(Producers::load(producers.stored_producers(), 9000).len(), 1);

@@ -99,7 +99,10 @@ fn a_gap_stays_unverified_over_restarts_until_it_is_accepted_or_truncated() {
         };
         let mut log = restart(restart(log_with_gap(&dir, 0)));
         assert_eq!(log.reader().unverified_gap(), Some(2));
-        let cleanable = log.reader().cleanable_range(80, None, 0).unwrap();
+        let cleanable = log
+            .reader()
+            .cleanable_range(80, None, 0, &Default::default())
+            .unwrap();
         assert_eq!(cleanable.dirty_bytes, 0);
         match end {
             80 => log.accept_gap(),
@@ -188,12 +191,16 @@ fn a_damaged_time_index_does_not_expire_its_segment() {
         Disk.replace_without_sync(&path, &zeros).unwrap();
     }
     let mut log = open_clean(&dir, end);
-    log.reader().verify_segment_ages(now).unwrap();
+    log.reader()
+        .verify_segment_ages(now, &Default::default())
+        .unwrap();
     assert_eq!(first_newest(&log), newest_ms);
     let early = log.delete_old_segments(end, now).unwrap();
     assert!(early.plan.segments_to_delete.is_empty());
     assert_eq!(contents(&log.reader()), wanted);
-    log.reader().verify_segment_ages(now + 1000).unwrap();
+    log.reader()
+        .verify_segment_ages(now + 1000, &Default::default())
+        .unwrap();
     let late = log.delete_old_segments(end, now + 1000).unwrap();
     assert!(!late.plan.segments_to_delete.is_empty());
 }

@@ -17,6 +17,7 @@ use crate::log::clean::cleaner::{
 };
 use crate::log::dirs::log_dir::LogDir;
 use crate::log::fault::Fault;
+use crate::log::record_ages::RecordAges;
 use crate::os::clock;
 use crate::os::tasks::{self, Tasks};
 use crate::replica::changed_partitions::{PartitionKey, VisitTimers, WallClockMs};
@@ -53,8 +54,11 @@ impl Partition {
         let stable = self.offsets().end_offset(FetchIsolation::TxnCommitted);
         let dir = self.dir();
         let cleaned_to = dir.cleaned_to(&self.name);
-        let now_ms = clock::wall_ms();
-        match self.reader().cleanable_range(stable, cleaned_to, now_ms) {
+        let (now_ms, ages) = (clock::wall_ms(), RecordAges::of(&self.name));
+        match self
+            .reader()
+            .cleanable_range(stable, cleaned_to, now_ms, &ages)
+        {
             Ok(part) => {
                 let next_ms = [next_ms, part.next_check_ms].into_iter().flatten().min();
                 let candidate = part.is_due.then(|| Candidate {
@@ -257,13 +261,42 @@ impl ReplicaManager {
         }
     }
 
+    /// Applies retention, and compacts a log as far as that is due, without waiting for a round.
+    pub(super) fn clean_now(&self, partition: &Arc<Partition>, tasks: &Tasks) {
+        let config = &self.options.current().config;
+        if !config.log_cleaner_enable || config.log_cleaner_threads == 0 {
+            partition.apply_retention();
+            return;
+        }
+        let round = CleaningRound {
+            candidates: Mutex::default(),
+            throttler: Throttler::new(),
+            tasks: tasks.clone(),
+        };
+        // A round must not compact a range that it has selected before this compaction.
+        let _exclusive = partition.compaction.interrupt();
+        let mut compacted_from = None;
+        // A full key map leaves a part of the range for the next pass.
+        while let (Some(candidate), _) = partition.candidate_and_next_check_ms()
+            && compacted_from < Some(candidate.part.first_dirty)
+        {
+            compacted_from = Some(candidate.part.first_dirty);
+            self.compact(&candidate, &round);
+        }
+    }
+
     fn clean_candidate(&self, candidate: &Candidate, round: &CleaningRound) {
+        match candidate.partition.compaction.begin(candidate.generation) {
+            Some(_running) => self.compact(candidate, round),
+            None => candidate.partition.queue_for_cleanup(),
+        }
+    }
+
+    /// The caller holds the compaction lock of the partition.
+    fn compact(&self, candidate: &Candidate, round: &CleaningRound) {
         let Candidate {
             partition, part, ..
         } = candidate;
-        let Some(_running) = partition.compaction.begin(candidate.generation) else {
-            return partition.queue_for_cleanup();
-        };
         let is_interrupted = || partition.compaction.generation() != candidate.generation;
         let started = clock::now();
         debug!(partition = %partition.name, ?part, "a log is being compacted");

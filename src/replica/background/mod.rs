@@ -5,11 +5,13 @@
 //! - `retention`: deletes old segments.
 //! - `log_cleaner`: compacts logs.
 //! - `producer_expiry`: removes the state of inactive producers.
+//! - `on_demand`: these three at once, after a jump of the clock.
 //! - `late_transactions`: warns of transactions that hang.
 
 mod late_transactions;
 mod log_cleaner;
 mod maintenance;
+mod on_demand;
 mod producer_expiry;
 mod retention;
 mod rounds;

@@ -16,7 +16,7 @@ use crate::replica::partition::config::duration_from_ms;
 
 impl Partition {
     /// Returns the wall-clock time in milliseconds at which the next producer expires.
-    fn expire_producers(&self, now_ms: WallClockMs) -> Option<WallClockMs> {
+    pub(super) fn expire_producers(&self, now_ms: WallClockMs) -> Option<WallClockMs> {
         self.with_log(|log| {
             let next_ms = log.expire_producers(now_ms);
             // The flag changes while the log is locked, so that the next append schedules the

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 
 use tracing::{info, warn};
 
+use crate::log::record_ages::RecordAges;
 use crate::log::retention::{DeletionReason, RetentionPlan};
 use crate::os::clock;
 use crate::os::tasks::Tasks;
@@ -24,8 +25,8 @@ impl Partition {
             if self.is_removed() || self.is_offline() {
                 return None;
             }
-            let now_ms = clock::wall_ms();
-            let verified = match self.reader().verify_segment_ages(now_ms) {
+            let (now_ms, ages) = (clock::wall_ms(), RecordAges::of(&self.name));
+            let verified = match self.reader().verify_segment_ages(now_ms, &ages) {
                 // If the segment was deleted or is corrupt, the largest timestamp in its index
                 // counts.
                 Err(fault) if fault.is_not_found() || fault.is_corruption() => Ok(()),
@@ -33,7 +34,12 @@ impl Partition {
             };
             let high_watermark = self.high_watermark();
             let retained = verified.and_then(|()| {
-                self.with_log(|log| log.delete_old_segments(high_watermark, now_ms))
+                self.with_log(|log| {
+                    if log.roll_if_aged(&ages, now_ms)? {
+                        self.flush_in_background();
+                    }
+                    log.delete_old_segments(high_watermark, now_ms)
+                })
             });
             let retained = match retained {
                 Ok(retained) => retained,

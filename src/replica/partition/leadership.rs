@@ -385,6 +385,19 @@ impl Leadership {
         }
     }
 
+    /// The same between two responses. It is ignored while the log may differ from the leader's.
+    pub(in crate::replica) fn leader_committed_meanwhile(
+        &mut self,
+        high_watermark: i64,
+        epoch: LeaderEpoch,
+        end: LogEnd,
+    ) -> Effects {
+        match self.contact_in(epoch).is_some_and(|it| it.is_log_verified) {
+            true => self.leader_committed(high_watermark, epoch, end),
+            false => Effects::default(),
+        }
+    }
+
     /// Lets the responses of a fetcher count as contact with the leader in `epoch`.
     pub(in crate::replica) fn share_responses(
         &mut self,

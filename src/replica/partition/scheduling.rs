@@ -31,7 +31,7 @@ impl Partition {
         self.queue_for_cleanup();
     }
 
-    pub(in crate::replica) fn key(&self) -> PartitionKey {
+    pub(crate) fn key(&self) -> PartitionKey {
         (self.topic_id, self.name.partition)
     }
 

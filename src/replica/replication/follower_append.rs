@@ -76,6 +76,12 @@ impl Partition {
         Ok(())
     }
 
+    /// Takes over the high watermark of a leader in the same process, which the next response would
+    /// bring only after `replica.fetch.wait.max.ms`.
+    pub(crate) fn copy_high_watermark(&self, committed: i64, epoch: LeaderEpoch) {
+        self.handle_event(|it, end| it.leader_committed_meanwhile(committed, epoch, end));
+    }
+
     async fn append_fetched(
         self: &Arc<Self>,
         position: FollowerPosition,

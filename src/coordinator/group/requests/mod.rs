@@ -28,7 +28,8 @@ pub(crate) use self::consumer::{
 };
 pub(crate) use self::offsets::{
     CommitOffsets, CommittedPartition, CommittedTopic, DeleteOffsets, DeleteTopicOffsets,
-    EndOffsetTransaction, FetchOffsets, FetchedOffset, FetchedTopic, PerPartition, RequestedTopic,
+    EndOffsetTransaction, ExpireOffsets, FetchOffsets, FetchedOffset, FetchedTopic, PerPartition,
+    RequestedTopic,
 };
 use crate::machine::request::define_requests;
 use crate::protocol::error::{ErrorCode, Refusal};
@@ -47,6 +48,7 @@ define_requests! {
     DescribeGroups -> Vec<Result<DescribedGroup, Refusal>>;
     DeleteGroups -> Vec<Result<(), ErrorCode>>;
     DeleteTopicOffsets -> ();
+    ExpireOffsets -> ();
     ConsumerHeartbeat -> Result<ConsumerHeartbeatResult, Refusal>;
     DescribeConsumerGroups -> Vec<Result<DescribedConsumerGroup, Refusal>>;
     StoreResolvedRegexes -> ();

@@ -109,3 +109,7 @@ pub(crate) struct DeleteOffsets {
 pub(crate) struct DeleteTopicOffsets {
     pub(crate) topics: Vec<(Arc<str>, TopicId)>,
 }
+
+/// Deletes expired offsets and groups now, ahead of the periodic check.
+#[derive(Clone, Debug)]
+pub(crate) struct ExpireOffsets;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::classic::{ClassicGroup, ClassicGroupState};
 use super::consumer::ConsumerGroup;
 use crate::coordinator::group::records::{GroupRecord, OffsetCommitValue};
+use crate::machine::Now;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::subscription;
 
@@ -42,17 +43,15 @@ pub(crate) enum OffsetExpiration {
 
 impl OffsetExpiration {
     /// Whether a committed offset has expired.
-    pub(crate) fn is_expired(self, value: &OffsetCommitValue, now_ms: i64, keep_ms: i64) -> bool {
+    pub(crate) fn is_expired(self, value: &OffsetCommitValue, now: Now, keep_ms: i64) -> bool {
         let since = match self {
             Self::Never => return false,
             Self::SinceCommit => value.commit_timestamp,
             Self::Since(ms) => ms,
         };
         match value.expire_timestamp {
-            crate::coordinator::group::records::NO_EXPIRY => {
-                now_ms.saturating_sub(since) >= keep_ms
-            }
-            own => now_ms >= own,
+            crate::coordinator::group::records::NO_EXPIRY => now.age_ms(since) >= keep_ms,
+            own => now.age_ms(value.commit_timestamp) >= own.saturating_sub(value.commit_timestamp),
         }
     }
 }

@@ -1,0 +1,167 @@
+//! `/wait` returns when a condition holds. It changes nothing, and runs beside all other calls.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Extension;
+use axum::extract::State;
+use axum::http::{Method, StatusCode};
+use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
+
+use super::error::ApiError;
+use super::json::Json;
+use super::route::Route;
+use crate::api::faults::table::FaultId;
+use crate::dev::cluster::Cluster;
+use crate::dev::pending::{Pending, retry};
+use crate::dev::progress::{self, Consumed, HasRecords};
+use crate::http::ClientConnection;
+use crate::os::clock;
+
+const TIMEOUT_MS_DEFAULT: u64 = 30_000;
+const TIMEOUT_MS_MAX: u64 = 600_000;
+/// Half of the connections of the server, so that other calls get one.
+const WAITS_MAX: usize = 32;
+
+static WAITS: Semaphore = Semaphore::const_new(WAITS_MAX);
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![Route::new(Method::POST, "/wait", wait)]
+}
+
+#[derive(Deserialize)]
+struct Wait {
+    timeout_ms: Option<u64>,
+    /// Gets all other fields, and refuses unknown ones.
+    #[serde(flatten)]
+    condition: Condition,
+}
+
+#[derive(Deserialize)]
+#[serde(tag = "for", rename_all = "lowercase", deny_unknown_fields)]
+enum Condition {
+    Consumed {
+        group: String,
+        topics: BTreeSet<String>,
+    },
+    Stable {
+        group: String,
+        members: Option<usize>,
+    },
+    Records {
+        topic: String,
+        partition: Option<i32>,
+        count: u64,
+    },
+    Hits {
+        fault: FaultId,
+        count: u64,
+    },
+}
+
+#[derive(Serialize)]
+struct Waited {
+    waited_ms: u128,
+}
+
+async fn wait(
+    State(cluster): State<Arc<Cluster>>,
+    Extension(client): Extension<ClientConnection>,
+    Json(Wait {
+        timeout_ms,
+        condition,
+    }): Json<Wait>,
+) -> Result<Json<Waited>, ApiError> {
+    let timeout_ms = timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT);
+    if timeout_ms > TIMEOUT_MS_MAX {
+        return Err(ApiError::invalid(format_args!(
+            "timeout_ms is at most {TIMEOUT_MS_MAX}"
+        )));
+    }
+    condition.validate().map_err(ApiError::invalid)?;
+    let Ok(_place) = WAITS.try_acquire() else {
+        let message = format!("at most {WAITS_MAX} calls may wait at the same time");
+        return Err(ApiError::new(
+            StatusCode::TOO_MANY_REQUESTS,
+            "too_many_waits",
+            message,
+        ));
+    };
+    let started = clock::now();
+    tokio::select! {
+        biased;
+        reached = condition.wait(&cluster, Duration::from_millis(timeout_ms)) => reached?,
+        () = client.closed() => {
+            return Err(ApiError::invalid("the client has closed its connection during a wait"));
+        }
+    }
+    let waited_ms = (clock::now() - started).as_millis();
+    Ok(Json(Waited { waited_ms }))
+}
+
+impl Condition {
+    /// Refuses a condition that can never hold.
+    fn validate(&self) -> Result<(), &'static str> {
+        match self {
+            Self::Consumed { topics, .. } if topics.is_empty() => Err("topics is empty"),
+            Self::Records {
+                partition: Some(..0),
+                ..
+            } => Err("partition is negative"),
+            Self::Consumed { .. }
+            | Self::Stable { .. }
+            | Self::Records { .. }
+            | Self::Hits { .. } => Ok(()),
+        }
+    }
+
+    async fn wait(self, cluster: &Cluster, limit: Duration) -> Result<(), ApiError> {
+        let reached = match self {
+            Self::Consumed { group, topics } => {
+                let consumed = Consumed::new(group.into(), topics);
+                match retry(limit, || consumed.check(cluster, false)).await {
+                    Ok(()) => Ok(()),
+                    Err(_) => retry(Duration::ZERO, || consumed.check(cluster, true)).await,
+                }
+            }
+            Self::Stable { group, members } => {
+                let group = group.into();
+                retry(limit, || progress::check_stable(cluster, &group, members)).await
+            }
+            Self::Records {
+                topic,
+                partition,
+                count,
+            } => {
+                let records = HasRecords::new(topic, partition, count);
+                retry(limit, || records.check(cluster)).await
+            }
+            Self::Hits { fault, count } => wait_for_hits(cluster, fault, count, limit).await?,
+        };
+        let waited = format!("the wait has ended after {} ms", limit.as_millis());
+        reached.map_err(|pending| ApiError::timeout(&waited, pending))
+    }
+}
+
+/// Fails at once if the rule does not exist, or is deleted before the hits.
+async fn wait_for_hits(
+    cluster: &Cluster,
+    id: FaultId,
+    count: u64,
+    limit: Duration,
+) -> Result<Result<(), Pending>, ApiError> {
+    let missing = || ApiError::not_found(format_args!("there is no fault {id}"));
+    let mut hits = cluster.requests.faults.watch_hits(id).ok_or_else(missing)?;
+    let reached = async { hits.wait_for(|hits| *hits >= count).await.is_ok() };
+    match clock::timeout(limit, reached).await {
+        Ok(true) => Ok(Ok(())),
+        Ok(false) => Err(missing()),
+        Err(_) => {
+            let hits = *hits.borrow();
+            let reason = format!("the fault has {hits} of {count} hits");
+            Ok(Err(Pending::new(reason).with("hits", hits)))
+        }
+    }
+}

@@ -1,0 +1,268 @@
+//! The conditions that a test can wait for: the state of a group, its commits, and the records of a topic.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use serde::Serialize;
+use serde_json::json;
+
+use super::cluster::Cluster;
+use super::pending::Pending;
+use super::services::LedPartition;
+use crate::base::{TopicId, TopicPartition};
+use crate::coordinator::group::requests::{
+    DescribeConsumerGroups, DescribeGroups, FetchOffsets, RequestedTopic,
+};
+use crate::metadata::image::MetadataImage;
+use crate::replica::partition::Partition;
+
+/// A value for each partition, which a new topic of the same name does not inherit.
+type ByPartition<T> = Mutex<BTreeMap<(TopicId, i32), T>>;
+
+/// Succeeds if a group has finished its rebalance, with `members` members or at least one.
+pub(super) async fn check_stable(
+    cluster: &Cluster,
+    group: &Arc<str>,
+    members: Option<usize>,
+) -> Result<(), Pending> {
+    let (state, count) = state_of(cluster, group).await?;
+    let is_reached = match members {
+        Some(0) => count == 0,
+        Some(_) | None => state == "Stable" && members.is_none_or(|it| it == count),
+    };
+    if is_reached {
+        return Ok(());
+    }
+    let reason = format!("the group is {state} with {count} members");
+    Err(Pending::new(reason)
+        .with("state", state)
+        .with("members", count))
+}
+
+/// The state of a group of either protocol, and the number of its members.
+async fn state_of(cluster: &Cluster, group: &Arc<str>) -> Result<(&'static str, usize), Pending> {
+    let groups = vec![group.clone()];
+    let classic = DescribeGroups {
+        groups: groups.clone(),
+    };
+    let described = cluster.send_to_group(group, classic).await?;
+    if let Some(Ok(found)) = described.and_then(|mut it| it.pop()) {
+        return Ok((found.state, found.members.len()));
+    }
+    let described = cluster
+        .send_to_group(group, DescribeConsumerGroups { groups })
+        .await?;
+    Ok(match described.and_then(|mut it| it.pop()) {
+        Some(Ok(found)) => (found.state, found.members.len()),
+        Some(Err(_)) | None => ("Dead", 0),
+    })
+}
+
+/// A group has committed the records that were readable at the first check.
+pub(super) struct Consumed {
+    group: Arc<str>,
+    topics: BTreeSet<String>,
+    /// The last stable offset of each partition when it was first seen with a leader.
+    ends: ByPartition<i64>,
+}
+
+/// The records of a partition that a group has not committed.
+#[derive(Serialize)]
+struct Lag {
+    topic: String,
+    partition: i32,
+    committed: Option<i64>,
+    lag: u64,
+}
+
+impl Consumed {
+    /// The most records that are counted for the lag of a partition.
+    const LAG_MAX: u64 = 1_000_000;
+
+    pub(super) fn new(group: Arc<str>, topics: BTreeSet<String>) -> Self {
+        let ends = Mutex::default();
+        Self {
+            group,
+            topics,
+            ends,
+        }
+    }
+
+    /// Checks the condition. The failure has the whole lag only `with_lag`, since that takes a scan.
+    pub(super) async fn check(&self, cluster: &Cluster, with_lag: bool) -> Result<(), Pending> {
+        let image = cluster.image()?;
+        let topics = self
+            .topics
+            .iter()
+            .filter_map(|it| image.topics.topic_by_name(it));
+        let partitions: Vec<_> = topics.flat_map(|it| LedPartition::all_of(it)).collect();
+        self.note_ends(cluster, &partitions).await?;
+        for topic in &self.topics {
+            partitions_of(&image, topic)?;
+        }
+        let commits = self.commits(cluster, &partitions).await?;
+        let mut lags = Vec::new();
+        for partition in &partitions {
+            let committed = commits.get(&partition.name).copied();
+            let offsets = committed.unwrap_or(0)..self.ends.lock()[&partition.key()];
+            if offsets.is_empty() || !(with_lag || lags.is_empty()) {
+                continue;
+            }
+            let enough = if with_lag { Self::LAG_MAX } else { 1 };
+            let lag = cluster.on_leader(partition, move |it| count_records(it, offsets, enough));
+            let lag = lag.await?;
+            lags.extend((lag > 0).then(|| Lag {
+                topic: partition.name.topic.to_string(),
+                partition: partition.name.partition,
+                committed,
+                lag,
+            }));
+        }
+        let lag: u64 = lags.iter().map(|it| it.lag).sum();
+        let reason = match (commits.is_empty(), lag) {
+            (false, 0) => return Ok(()),
+            (false, _) => format!("the lag of the group is {lag}"),
+            (true, _) => "the group has committed no offset of these topics".to_owned(),
+        };
+        Err(Pending::new(reason)
+            .with("lag", lag)
+            .with("partitions", json!(lags)))
+    }
+
+    /// A partition without a leader does not keep the ends of the others from being noted.
+    async fn note_ends(&self, cluster: &Cluster, all: &[LedPartition]) -> Result<(), Pending> {
+        let is_new = |it: &&LedPartition| !self.ends.lock().contains_key(&it.key());
+        let new: Vec<_> = all.iter().filter(is_new).collect();
+        if !new.is_empty() {
+            cluster.settle().await?;
+        }
+        let mut result = Ok(());
+        for partition in new {
+            match cluster.on_leader(partition, stable_end).await {
+                Ok(end) => drop(self.ends.lock().insert(partition.key(), end)),
+                Err(pending) => result = Err(pending),
+            }
+        }
+        result
+    }
+
+    /// The committed offsets, without those of open transactions.
+    async fn commits(
+        &self,
+        cluster: &Cluster,
+        partitions: &[LedPartition],
+    ) -> Result<BTreeMap<TopicPartition, i64>, Pending> {
+        let by_topic = partitions.chunk_by(|a, b| a.topic_id == b.topic_id);
+        let topics = by_topic.map(|all| RequestedTopic {
+            name: all[0].name.topic.clone(),
+            id: all[0].topic_id,
+            partitions: all.iter().map(|it| it.name.partition).collect(),
+        });
+        let request = FetchOffsets {
+            group: self.group.clone(),
+            member: None,
+            epoch: -1,
+            topics: Some(topics.collect()),
+            require_stable: false,
+        };
+        let fetched = cluster.send_to_group(&self.group, request).await?;
+        let mut commits = BTreeMap::new();
+        for topic in fetched.transpose()?.unwrap_or_default() {
+            for (index, found) in topic.partitions {
+                commits.insert(
+                    TopicPartition::new(topic.name.clone(), index),
+                    found?.offset,
+                );
+            }
+        }
+        commits.retain(|_, offset| *offset >= 0);
+        Ok(commits)
+    }
+}
+
+/// A topic or one of its partitions has a number of readable records.
+pub(super) struct HasRecords {
+    topic: String,
+    partition: Option<i32>,
+    count: u64,
+    /// The offset up to which records are counted, and their number.
+    counted: ByPartition<(i64, u64)>,
+}
+
+impl HasRecords {
+    pub(super) fn new(topic: String, partition: Option<i32>, count: u64) -> Self {
+        let counted = Mutex::default();
+        Self {
+            topic,
+            partition,
+            count,
+            counted,
+        }
+    }
+
+    pub(super) async fn check(&self, cluster: &Cluster) -> Result<(), Pending> {
+        let mut partitions = partitions_of(&*cluster.image()?, &self.topic)?;
+        partitions.retain(|it| {
+            self.partition
+                .is_none_or(|index| index == it.name.partition)
+        });
+        if partitions.is_empty() {
+            return Err(Pending::new("the partition does not exist"));
+        }
+        let (mut total, mut failure, enough) = (0, None, self.count);
+        for partition in &partitions {
+            let known = self.counted.lock().get(&partition.key()).copied();
+            let (start, before) = known.unwrap_or_default();
+            let counted = cluster.on_leader(partition, move |it| async move {
+                let end = stable_end(it.clone()).await?.max(start);
+                Ok((end, before + count_records(it, start..end, enough).await?))
+            });
+            let counted = counted.await.unwrap_or_else(|pending| {
+                failure = Some(pending);
+                (start, before)
+            });
+            self.counted.lock().insert(partition.key(), counted);
+            total += counted.1;
+            if total >= enough {
+                return Ok(());
+            }
+        }
+        let few = || Pending::new(format_args!("{total} of {enough} records are readable"));
+        Err(failure.unwrap_or_else(few).with("records", total))
+    }
+}
+
+fn partitions_of(image: &MetadataImage, name: &str) -> Result<Vec<LedPartition>, Pending> {
+    match image.topics.topic_by_name(name) {
+        Some(topic) => Ok(LedPartition::all_of(topic).collect()),
+        None => Err(Pending::new(format_args!(
+            "the topic {name} does not exist"
+        ))),
+    }
+}
+
+/// The end of the records that a consumer with `read_committed` can read.
+async fn stable_end(leader: Arc<Partition>) -> Result<i64, Pending> {
+    if leader.is_high_watermark_behind() {
+        let name = &leader.name;
+        return Err(Pending::new(format_args!(
+            "the new leader of {name} waits for its followers"
+        )));
+    }
+    Ok(leader.offsets().last_stable_offset)
+}
+
+async fn count_records(
+    leader: Arc<Partition>,
+    offsets: Range<i64>,
+    enough: u64,
+) -> Result<u64, Pending> {
+    if offsets.is_empty() {
+        return Ok(0);
+    }
+    let reader = leader.reader().clone();
+    let counted = leader.run_blocking_read(move || reader.count_records(offsets, enough));
+    Ok(counted.await?)
+}

@@ -1,0 +1,124 @@
+//! Reaches the controller, the leaders and the coordinators of the cluster. No request passes a
+//! listener, so logins, ACLs, quotas, injected faults and the journal do not apply.
+
+use std::sync::Arc;
+
+use super::cluster::Cluster;
+use super::node::{DevNode, NotRunning};
+use super::pending::Pending;
+use crate::api::context::BrokerServices;
+use crate::base::{NodeId, TopicId, TopicPartition};
+use crate::controller::Controller;
+use crate::coordinator::group::GroupMachine;
+use crate::coordinator::shards;
+use crate::machine::request::Request;
+use crate::metadata::image::MetadataImage;
+use crate::metadata::image::topics::Topic;
+use crate::metadata::names::GROUP_METADATA_TOPIC;
+use crate::protocol::error::Refusal;
+use crate::replica::partition::Partition;
+
+/// A partition with its leader at one moment.
+#[derive(Clone, Debug)]
+pub(super) struct LedPartition {
+    pub(super) name: TopicPartition,
+    pub(super) topic_id: TopicId,
+    pub(super) leader: NodeId,
+}
+
+impl LedPartition {
+    pub(super) fn all_of(topic: &Topic) -> impl Iterator<Item = Self> {
+        topic.partitions.iter().map(|(index, it)| Self {
+            name: TopicPartition::new(topic.name.clone(), *index),
+            topic_id: topic.id,
+            leader: it.leader,
+        })
+    }
+
+    /// Distinguishes the partition from that of a later topic of the same name.
+    pub(super) fn key(&self) -> (TopicId, i32) {
+        (self.topic_id, self.name.partition)
+    }
+}
+
+impl DevNode {
+    /// Runs `work` as a task of a broker.
+    pub(super) async fn on_broker<T, F>(
+        &self,
+        work: impl FnOnce(Arc<BrokerServices>) -> F + Send + 'static,
+    ) -> Result<T, Pending>
+    where
+        F: Future<Output = Result<T, Pending>> + Send,
+        T: Send + 'static,
+    {
+        let id = self.id;
+        let done = self.run(move |view| async move {
+            let broker = view.broker.get().ok_or(NotRunning(id))?.clone();
+            work(broker).await
+        });
+        done.await?
+    }
+}
+
+impl Cluster {
+    /// The metadata that the controller has committed.
+    pub(super) fn image(&self) -> Result<Arc<MetadataImage>, NotRunning> {
+        Ok(self.controller()?.metadata()?.borrow().image.clone())
+    }
+
+    pub(super) async fn send_to_controller<T, A>(&self, request: A) -> Result<T, Pending>
+    where
+        A: Request<Controller, Response = Result<T, Refusal>> + Send + 'static,
+        T: Send + 'static,
+    {
+        let node = self.controller()?;
+        let id = node.id;
+        let sent = node.run(move |view| async move {
+            let active = view.controller.get().ok_or(NotRunning(id))?.active.clone();
+            Ok(active.send(request).await?)
+        });
+        sent.await?
+    }
+
+    /// Runs `work` on the leader of a partition.
+    pub(super) async fn on_leader<T, F>(
+        &self,
+        of: &LedPartition,
+        work: impl FnOnce(Arc<Partition>) -> F + Send + 'static,
+    ) -> Result<T, Pending>
+    where
+        F: Future<Output = Result<T, Pending>> + Send,
+        T: Send + 'static,
+    {
+        let no_leader = |_| Pending::new(format_args!("{} has no leader", of.name));
+        let (node, (topic, index)) = (self.node(of.leader).map_err(no_leader)?, of.key());
+        let done = node.on_broker(move |broker| async move {
+            let partition = broker.replicas.hosted_partition(topic, index)?;
+            partition.check_leader(-1)?;
+            work(partition).await
+        });
+        done.await
+    }
+
+    /// Sends a request to the coordinator of a group. Returns `None` before the first group.
+    pub(super) async fn send_to_group<A>(
+        &self,
+        group: &Arc<str>,
+        request: A,
+    ) -> Result<Option<A::Response>, Pending>
+    where
+        A: Request<GroupMachine, Response: Send + 'static> + Send + 'static,
+    {
+        let (image, group) = (self.image()?, group.clone());
+        if image.topics.topic_by_name(GROUP_METADATA_TOPIC).is_none() {
+            return Ok(None);
+        }
+        let leader = shards::leader_of(&image, GROUP_METADATA_TOPIC, &group);
+        let node =
+            self.node(leader.ok_or_else(|| Pending::new("the group has no coordinator"))?)?;
+        let sent = node.on_broker(move |broker| async move {
+            Ok(Some(broker.groups.send(&group, request).await?))
+        });
+        sent.await
+    }
+}
