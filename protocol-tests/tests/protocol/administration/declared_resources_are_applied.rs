@@ -300,6 +300,41 @@ create ACL ALLOW User:billing WRITE on TOPIC audit
     produce(&node, ["SCRAM-SHA-512", "billing", "third-secret"], "audit").expect_success();
 }
 
+/// With Apache Kafka under test, that is the controller, and the broker that `apply` connects to.
+#[test]
+fn another_node_executes_the_requests_of_a_start_and_of_apply() {
+    let nodes = [
+        (BrokerKind::from_env(), Roles::Both),
+        (BrokerKind::Barnabas, Roles::Broker),
+    ];
+    let users = ("super.users", "User:ANONYMOUS;Node:declared-resources");
+    let mut cluster = Cluster::prepare(&nodes, &[AUTHORIZER, users]);
+    let first = SHOP.replace("password_env", "password");
+    declare(cluster.node_mut(2), &first);
+    cluster.start_all();
+    let node = cluster.node(1);
+    let apply = |text: &str, words: &[&str]| {
+        let file = write(node, "new.yaml", text);
+        tool(node, false, &[&["apply", &file], words].concat())
+            .expect_success()
+            .stdout
+    };
+    let wait_until_applied = |text: &str| {
+        cluster.wait_until("the dry run shows no change", || {
+            let shown = apply(text, &["--dry-run"]);
+            shown.ends_with("Changes: 0, rewritten passwords: 4, kept differences: 0.\n")
+        });
+    };
+    wait_until_applied(&first);
+    let second = first.replace("3, config: {retention.ms: 1", "5, config: {retention.ms: 2");
+    let second = second
+        .replace("audit:", "refunds:")
+        .replace("Write", "Write, Delete");
+    let second = second.replace("1048576", "2000000");
+    assert_contains(&apply(&second, &[]), &["Done. Changes: 5,"]);
+    wait_until_applied(&second);
+}
+
 #[test]
 fn the_variable_creates_missing_topics_and_leaves_the_others() {
     skip_unless_barnabas!();

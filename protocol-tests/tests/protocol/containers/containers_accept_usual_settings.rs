@@ -90,6 +90,29 @@ fn usual_environments_serve_the_host_and_other_containers() {
 }
 
 #[test]
+fn the_topics_of_wurstmeisters_variable_exist_at_the_start() {
+    let Some(image) = image_under_test() else {
+        return;
+    };
+    let variables = [
+        "KAFKA_CREATE_TOPICS=orders:3:1\nprices:2:1:compact,delete\n",
+        "KAFKA_CREATE_TOPICS_SEPARATOR=$'\n'",
+    ];
+    let node = start_node(&[APACHE, &variables].concat(), &[], &[image]);
+    let listed = node.kcat(&["-L"], b"");
+    for topic in [
+        "\"orders\" with 3 partitions",
+        "\"prices\" with 2 partitions",
+    ] {
+        assert!(listed.contains(topic), "{listed}");
+    }
+    let written = node
+        .container
+        .exec(&["cat", "/opt/kafka/config/server.properties"]);
+    assert!(!written.expect_success().text().contains("prices"));
+}
+
+#[test]
 fn a_container_with_64_mb_serves_java_librdkafka_and_franz_go() {
     let Some(image) = image_under_test() else {
         return;
