@@ -1,0 +1,160 @@
+//! The curl lines of docs/testing.md, and the examples in `examples/`.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use protocol_tests::broker::{binary, without_kafka_variables};
+use protocol_tests::containers::image_under_test;
+use protocol_tests::dev::DevCluster;
+use protocol_tests::process::{RunningProgram, run};
+use protocol_tests::skip_unless_barnabas;
+use protocol_tests::tools::{kcat_with_input, tools_dir};
+
+const LIMIT: Duration = Duration::from_secs(240);
+
+fn in_project(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
+}
+
+#[test]
+fn each_route_has_a_curl_line_and_all_lines_succeed() {
+    skip_unless_barnabas!();
+    let page = fs::read_to_string(in_project("docs/testing.md")).unwrap();
+    let lines = Vec::from_iter(page.lines().filter(|line| line.starts_with("curl ")));
+    let mut command = DevCluster::command(3);
+    let cluster = DevCluster::start_command(command.env("KAFKA_CREATE_TOPICS", TOPICS));
+    let mut members = Vec::new();
+    for line in &lines {
+        match line.contains("$C/wait") {
+            true if members.is_empty() => members = start_application(&cluster),
+            true => {}
+            // A later line advertises ports that belong to no broker.
+            false => members.clear(),
+        }
+        let script =
+            format!("curl() {{ command curl --noproxy '*' -sS --fail-with-body \"$@\"; }}\n{line}");
+        // The waits of the page are too short for a busy machine.
+        let script = script.replace(":5000}", ":60000}");
+        let mut shell = Command::new("bash");
+        shell.args(["-c", &script]).env("C", &cluster.url);
+        run(line, &mut shell, b"", LIMIT).expect_success();
+    }
+    for path in cluster.get("/openapi.json")["paths"]
+        .as_object()
+        .unwrap()
+        .keys()
+    {
+        let is_shown = ["1", "2"].iter().any(|id| {
+            let url = format!("$C{}", path.replace("{id}", id));
+            lines
+                .iter()
+                .any(|line| line.split([' ', '"', '?']).any(|word| word == url))
+        });
+        assert!(is_shown, "the page has no line for {path}");
+    }
+}
+
+const TOPICS: &str = "orders:2:3,invoices:1:3";
+
+/// Does what the waits of the page expect, and returns the members of the group.
+fn start_application(cluster: &DevCluster) -> Vec<RunningProgram> {
+    for topic in ["orders", "invoices"] {
+        kcat_with_input(
+            &cluster.broker(1),
+            &["-P", "-t", topic],
+            &b"record\n".repeat(10),
+        );
+    }
+    let start_member = |_| {
+        let mut kcat = Command::new("kcat");
+        kcat.args(["-b", &cluster.bootstrap, "-X", "auto.offset.reset=earliest"]);
+        kcat.args([
+            "-X",
+            "auto.commit.interval.ms=50",
+            "-X",
+            "heartbeat.interval.ms=100",
+        ]);
+        RunningProgram::start("a member", kcat.args(["-G", "billing", "orders"]))
+    };
+    (0..2).map(start_member).collect()
+}
+
+/// Runs an example with the broker under test in its PATH, and returns its output.
+fn run_example(directory: &str, command: &mut Command) -> String {
+    let scratch = tempfile::tempdir().unwrap();
+    let wrapper = scratch.path().join("barnabas");
+    // A cluster must not outlive an example that is killed at its time limit.
+    let (seconds, binary) = (LIMIT.as_secs(), binary());
+    let script = format!(
+        "#!/bin/sh\nexec timeout {seconds} '{}' \"$@\"\n",
+        binary.display()
+    );
+    fs::write(&wrapper, script).unwrap();
+    fs::set_permissions(&wrapper, Permissions::from_mode(0o755)).unwrap();
+    let path = format!(
+        "{}:{}",
+        scratch.path().display(),
+        std::env::var("PATH").unwrap()
+    );
+    without_kafka_variables(command)
+        .current_dir(in_project("examples").join(directory))
+        .env("PATH", path)
+        .env("TMPDIR", scratch.path())
+        .env("no_proxy", "*");
+    run(directory, command, b"", LIMIT).expect_success().text()
+}
+
+#[test]
+fn the_example_for_pytest_passes() {
+    skip_unless_barnabas!();
+    let mut pytest = Command::new(tools_dir().join("pytest-example/bin/python"));
+    pytest.args(["-B", "-m", "pytest", "-p", "no:cacheprovider"]);
+    let output = run_example("pytest", &mut pytest);
+    assert!(output.contains(" 3 passed "), "{output}");
+}
+
+#[test]
+fn the_example_for_go_passes() {
+    skip_unless_barnabas!();
+    let output = run_example(
+        "go",
+        Command::new(tools_dir().join("go-example")).arg("-test.v"),
+    );
+    assert_eq!(output.matches("--- PASS").count(), 3, "{output}");
+}
+
+#[test]
+fn the_example_for_junit_passes() {
+    let Some(image) = image_under_test() else {
+        return;
+    };
+    let classes = tempfile::tempdir().unwrap();
+    let jars = tools_dir().join("junit-example/*");
+    let class_path = format!("{}:{}", jars.display(), classes.path().display());
+    let mut javac = Command::new("javac");
+    javac.args([
+        "-proc:none",
+        "-J-XX:TieredStopAtLevel=1",
+        "-cp",
+        &class_path,
+    ]);
+    javac
+        .arg("src/test/java/OrdersTest.java")
+        .arg("-d")
+        .arg(classes.path());
+    run_example("junit", &mut javac);
+    let mut junit = Command::new("java");
+    junit
+        .args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", &class_path])
+        .arg(format!("-Dimage={image}"))
+        .args(["org.junit.platform.console.ConsoleLauncher", "execute", "-c", "OrdersTest"])
+        // The helper container that removes what tests leave behind needs an image from a registry.
+        .env("TESTCONTAINERS_RYUK_DISABLED", "true")
+        // Testcontainers would connect to the default gateway if it finds /.dockerenv.
+        .env("TESTCONTAINERS_HOST_OVERRIDE", "127.0.0.1");
+    let output = run_example("junit", &mut junit);
+    assert!(output.contains(" 3 tests successful"), "{output}");
+}
