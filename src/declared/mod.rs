@@ -3,6 +3,7 @@
 //!
 //! - `resources`: what is declared.
 //! - `yaml`: a YAML document as a tree of texts with their lines.
+//! - `read_ahead`: limits what the parser of YAML holds in memory.
 //! - `file`: reads and checks the file.
 //! - `mistakes`: what is wrong in it.
 //! - `variable`: reads `KAFKA_CREATE_TOPICS`.
@@ -15,6 +16,7 @@ mod mistakes;
 pub(crate) mod plan;
 #[cfg(test)]
 mod plan_test;
+mod read_ahead;
 pub(crate) mod requests;
 pub(crate) mod resources;
 pub(crate) mod state;

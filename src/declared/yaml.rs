@@ -7,16 +7,19 @@
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
-use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, StrInput, Tag};
+use saphyr_parser::{Event, Input, Parser, ScalarStyle, ScanError, Span, Tag};
 
 use super::mistakes::Mistakes;
+use super::read_ahead::{self, ReadAhead};
 
 /// The deepest nesting. Declarations need six levels, and each merge key adds one or two.
 const DEPTH_MAX: usize = 32;
-/// The largest size of a document with its aliases written out.
-const EXPANDED_BYTES_MAX: usize = 32 << 20;
-/// What a node adds to that size, besides its text.
-const NODE_BYTES: usize = 16;
+/// The most keys and values with the aliases written out: 10,000 topics with ten options each.
+const NODES_MAX: usize = 300_000;
+/// The same for the bytes of their texts.
+const TEXT_BYTES_MAX: usize = 8 << 20;
+/// A bracket after this marker begins no key, so the parser does not read a file of JSON ahead.
+const JSON_PREFIX: &str = "--- ";
 
 /// A value with the line on which it begins.
 pub(super) struct Node {
@@ -24,7 +27,14 @@ pub(super) struct Node {
     pub(super) value: Value,
     /// The levels of collections in this node.
     height: usize,
-    expanded_bytes: usize,
+    size: Size,
+}
+
+/// The size of a node or a document with its aliases written out.
+#[derive(Clone, Copy, Default)]
+struct Size {
+    nodes: usize,
+    text_bytes: usize,
 }
 
 pub(super) enum Value {
@@ -48,11 +58,15 @@ type Fatal = (usize, String);
 
 /// Returns the only document of a text; `None` if it is empty or cannot be read.
 pub(super) fn parse(text: &str, mistakes: &mut Mistakes) -> Option<Rc<Node>> {
+    let read_ahead = &ReadAhead::default();
+    let prefix = if is_json(text) { JSON_PREFIX } else { "" };
     let mut reader = Reader {
         text,
-        parser: Parser::new_from_str(text),
+        parser: Parser::new_from_iter(read_ahead.limit(prefix.chars().chain(text.chars()))),
+        read_ahead,
+        has_ended: false,
         anchors: HashMap::new(),
-        expanded_bytes: 0,
+        size: Size::default(),
         mistakes,
     };
     reader.only_document().unwrap_or_else(|(line, message)| {
@@ -61,18 +75,24 @@ pub(super) fn parse(text: &str, mistakes: &mut Mistakes) -> Option<Rc<Node>> {
     })
 }
 
-struct Reader<'a> {
+fn is_json(text: &str) -> bool {
+    text.starts_with('{')
+}
+
+struct Reader<'a, T: Input> {
     text: &'a str,
-    parser: Parser<'a, StrInput<'a>>,
+    parser: Parser<'a, T>,
+    read_ahead: &'a ReadAhead,
+    has_ended: bool,
     anchors: HashMap<usize, Rc<Node>>,
-    expanded_bytes: usize,
+    size: Size,
     mistakes: &'a mut Mistakes,
 }
 
-impl Reader<'_> {
+impl<'a, T: Input> Reader<'a, T> {
     fn only_document(&mut self) -> Result<Option<Rc<Node>>, Fatal> {
         let mut found = None;
-        while self.parser.peek().is_some() {
+        while !self.has_ended {
             let node = self.next_node(0)?;
             let Some(node) = node.filter(|it| !matches!(it.value, Value::Null(_))) else {
                 continue;
@@ -89,16 +109,12 @@ impl Reader<'_> {
     /// Reads a node inside `depth` collections. Returns `None` for the bounds of a collection or
     /// a document.
     fn next_node(&mut self, depth: usize) -> Result<Option<Rc<Node>>, Fatal> {
-        let Some(next) = self.parser.next_event() else {
-            return Ok(None);
-        };
-        let (event, span) = next.map_err(|error| syntax_error(&error, self.text))?;
-        let (line, bytes_before) = (span.start.line(), self.expanded_bytes);
+        let ((event, line), before) = (self.next_event(depth)?, self.size);
         let (value, height, anchor) = match event {
             Event::Alias(anchor) => return self.alias(anchor, line, depth).map(Some),
             Event::Scalar(text, style, anchor, tag) => {
                 check_tag(tag.as_deref(), line)?;
-                self.count_bytes(text.len(), line)?;
+                self.size.text_bytes += text.len();
                 let is_null = style == ScalarStyle::Plain
                     && tag.is_none()
                     && ["", "~", "null", "Null", "NULL"].contains(&&*text);
@@ -115,20 +131,27 @@ impl Reader<'_> {
                 let (items, height) = self.children(line, depth)?;
                 (Value::Map(self.entries(&items)), height, anchor)
             }
+            Event::StreamEnd => {
+                self.has_ended = true;
+                return Ok(None);
+            }
             Event::Nothing
             | Event::StreamStart
-            | Event::StreamEnd
             | Event::DocumentStart(_)
             | Event::DocumentEnd
             | Event::SequenceEnd
             | Event::MappingEnd => return Ok(None),
         };
-        self.count_bytes(NODE_BYTES, line)?;
+        self.size.nodes += 1;
+        self.check_size(line)?;
         let node = Rc::new(Node {
             line,
             value,
             height,
-            expanded_bytes: self.expanded_bytes - bytes_before,
+            size: Size {
+                nodes: self.size.nodes - before.nodes,
+                text_bytes: self.size.text_bytes - before.text_bytes,
+            },
         });
         // The parser numbers anchors from 1.
         if anchor > 0 {
@@ -137,12 +160,56 @@ impl Reader<'_> {
         Ok(Some(node))
     }
 
+    /// Returns the next event and its line.
+    fn next_event(&mut self, depth: usize) -> Result<(Event<'a>, usize), Fatal> {
+        self.read_ahead.restart();
+        let Some(next) = self.parser.next_event() else {
+            return Ok((Event::StreamEnd, 0));
+        };
+        if self.read_ahead.is_exceeded() {
+            return Err(self.explain_early_end(next, depth));
+        }
+        let (event, span) = next.map_err(|error| syntax_error(&error, self.text))?;
+        Ok((event, span.start.line()))
+    }
+
+    /// The parser has found the end of its text at the limit, and returns the events before it.
+    fn explain_early_end(
+        &mut self,
+        first: Result<(Event<'a>, Span), ScanError>,
+        mut depth: usize,
+    ) -> Fatal {
+        let line = match &first {
+            Ok((_, span)) => span.start.line(),
+            Err(error) => error.marker().line(),
+        };
+        let events = std::iter::once(first).chain(&mut self.parser);
+        for (event, span) in events.map_while(Result::ok) {
+            if matches!(event, Event::SequenceStart(..) | Event::MappingStart(..)) {
+                depth += 1;
+            } else if matches!(event, Event::SequenceEnd | Event::MappingEnd) {
+                depth = depth.saturating_sub(1);
+            }
+            if let Err(fatal) = check_depth(depth, span.start.line()) {
+                return fatal;
+            }
+        }
+        let message = format!(
+            "a value does not end within {} characters; close its quotes or brackets, or put its \
+             opening bracket on the line of its key",
+            read_ahead::CHARS_MAX
+        );
+        (line, message)
+    }
+
     fn alias(&mut self, anchor: usize, line: usize, depth: usize) -> Result<Rc<Node>, Fatal> {
         let node = self.anchors.get(&anchor).cloned();
         let node =
             node.ok_or_else(|| (line, "an alias refers to a value that contains it".into()))?;
         check_depth(depth + node.height, line)?;
-        self.count_bytes(node.expanded_bytes, line)?;
+        self.size.nodes += node.size.nodes;
+        self.size.text_bytes += node.size.text_bytes;
+        self.check_size(line)?;
         Ok(node)
     }
 
@@ -199,13 +266,16 @@ impl Reader<'_> {
         merged
     }
 
-    fn count_bytes(&mut self, bytes: usize, line: usize) -> Result<(), Fatal> {
-        self.expanded_bytes += bytes;
-        if self.expanded_bytes <= EXPANDED_BYTES_MAX {
+    fn check_size(&self, line: usize) -> Result<(), Fatal> {
+        let limit = if self.size.nodes > NODES_MAX {
+            format!("{NODES_MAX} keys and values")
+        } else if self.size.text_bytes > TEXT_BYTES_MAX {
+            format!("{} MiB", TEXT_BYTES_MAX >> 20)
+        } else {
             return Ok(());
-        }
-        let limit = EXPANDED_BYTES_MAX >> 20;
-        Err((line, format!("the aliases expand to more than {limit} MiB")))
+        };
+        let message = format!("the file has more than {limit} with its aliases written out");
+        Err((line, message))
     }
 }
 
@@ -231,19 +301,25 @@ fn check_tag(tag: Option<&Tag>, line: usize) -> Result<(), Fatal> {
 }
 
 fn syntax_error(error: &ScanError, text: &str) -> Fatal {
-    let (line, column) = (error.marker().line(), error.marker().col() + 1);
+    let (line, mut column) = (error.marker().line(), error.marker().col() + 1);
+    if line == 1 && is_json(text) {
+        column = column.saturating_sub(JSON_PREFIX.len());
+    }
     // The parser notices wrong white space a line later, or names the value before a tab.
     let count = if error.info().contains("a tab") {
         usize::MAX
     } else {
         2
     };
+    let allows_tabs = is_json(text);
     for (line, text) in (1..)
         .zip(text.lines())
         .skip(line.saturating_sub(2))
         .take(count)
     {
-        if text.trim_start_matches(' ').starts_with('\t') {
+        // Tabs are allowed in JSON, before a comment and on an empty line.
+        let has_content = text.trim_start().starts_with(|it| it != '#');
+        if !allows_tabs && has_content && text.trim_start_matches(' ').starts_with('\t') {
             let message = "the line is indented with a tab, and YAML allows only spaces";
             return (line, message.into());
         }

@@ -306,6 +306,10 @@ fn a_wrong_shape_is_refused_with_its_cause() {
     assert_refused("topics:\n  a:\n    partitions:\n", 3, "has no value");
     assert_refused("topics: {a: {}\nusers:\n", 2, "invalid YAML");
     assert_refused("topics: &a {b: *a}", 1, "an alias refers");
+    assert_refused("*topics", 1, "unknown anchor");
+    assert_refused("topics:\n\t# later\n  @a:\n", 3, "needs quotes");
+    assert_refused("{\n\t\"topics\": @\n}", 2, "column 12");
+    assert_refused("{\"topics\": @}", 1, "column 12");
 }
 
 #[test]
@@ -372,15 +376,46 @@ fn huge_and_deep_files_are_refused() {
         };
         format!("x-0: &a0 ha\n{}", String::from_iter((1..count).map(link)))
     };
-    assert_refused(&chain(10, 10), 8, "expand to more than 32 MiB");
+    assert_refused(&chain(10, 10), 7, "more than 300000 keys and values");
+    let long = chain(4, 10).replace("ha", &"ha".repeat(5000));
+    assert_refused(&long, 4, "more than 8 MiB");
     assert_refused(&chain(10_000, 1), 33, "nested more than 32 levels");
 
-    let acls = String::from_iter((0..200).map(|n| format!("{{topic: t{n}, operations: All}},")));
+    let acl = |n| format!("{{topic: t{n}, operations: [Read, Write, Alter, Delete]}},");
+    let acls = String::from_iter((0..50).map(acl));
     let users = String::from_iter((0..600).map(|n| format!("  u{n}: *user\n")));
     let file = format!("x-user: &user {{acls: [{acls}]}}\nusers:\n{users}");
     assert_refused(&file, 503, "more than 100000 ACLs");
     let many = String::from_iter((0..1000).map(|n| format!("{n}{}: 1\n", "a".repeat(900))));
     assert!(parse(&many).unwrap_err().concat().len() < 10_000);
+}
+
+/// A parser that reached the end of these files would name the `@` there.
+#[test]
+fn a_long_value_is_refused_before_its_end_is_read() {
+    let items = "a,".repeat(35_000);
+    let cases = [
+        ("[".repeat(40), "nested more than 32 levels"),
+        ("[".to_owned(), "does not end within"),
+        ("'".to_owned(), "does not end within"),
+        ("['\n    #',".to_owned(), "does not end within"),
+        ("a".to_owned(), "does not end within"),
+    ];
+    for (opening, cause) in cases {
+        let file = format!("topics:\nquotas:\n  - {opening}{items}\n    @");
+        assert_refused(&file, 3, cause);
+    }
+}
+
+#[test]
+fn long_comments_and_long_files_of_json_are_read() {
+    let comments = "  # orders: {partitions: 6}\n".repeat(4000);
+    let file = format!("topics:\n{comments}  audit:\n");
+    assert_eq!(describe_topics(&parse(&file).unwrap()), ["audit 0 0"]);
+    let topics = (0..3000).map(|n| format!("\t\t\"t{n}\": {{\"partitions\": 6}}"));
+    let topics = Vec::from_iter(topics).join(",\n");
+    let file = format!("{{\n\t\"topics\": {{\n{topics}\n\t}}\n}}\n");
+    assert_eq!(parse(&file).unwrap().topics.len(), 3000);
 }
 
 #[test]
