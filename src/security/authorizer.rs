@@ -84,11 +84,13 @@ impl Authorizer {
     }
 
     pub(crate) fn is_super_user(&self, principal: &Principal) -> bool {
-        let mut users = self.super_users.iter();
         // Only a node can forward a request of this principal, as it can one of any super user. A
-        // client can name it as the owner of a token, which therefore does not count.
-        (*principal == Principal::DECLARED && !principal.is_token_authenticated())
-            || users.any(|user| user.name() == principal.name() && user.kind() == principal.kind())
+        // broker of release 0.4 also forwards it for a token with this owner.
+        if *principal == Principal::DECLARED {
+            return !principal.is_token_authenticated();
+        }
+        let mut users = self.super_users.iter();
+        users.any(|user| user.name() == principal.name() && user.kind() == principal.kind())
     }
 
     /// Whether [`Self::log`] writes a line for an allowed action.

@@ -195,5 +195,5 @@ fn declared_resources_need_no_acl_but_their_principal_cannot_be_borrowed() {
             .is_err()
     );
     let holder = Principal::DECLARED.authenticated_by_token();
-    assert!(!rules.authorizer.is_super_user(&holder));
+    assert!(!Authorizer::new(vec![Principal::DECLARED], false).is_super_user(&holder));
 }

@@ -26,7 +26,7 @@ impl Principal {
         is_token_authenticated: false,
     };
 
-    /// The principal with which a broker applies declared resources. No login yields its type.
+    /// The principal with which a broker applies declared resources. No login yields it.
     pub(crate) const DECLARED: Self = Self {
         kind: Cow::Borrowed("Node"),
         name: Cow::Borrowed("declared-resources"),

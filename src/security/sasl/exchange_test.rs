@@ -163,6 +163,10 @@ async fn scram_accepts_users_and_valid_delegation_tokens() {
                 "username=expired password=AQID tokenauth=true",
                 "the delegation token has expired",
             ),
+            (
+                "username=reserved password=AQID tokenauth=true",
+                "the owner of the delegation token is reserved",
+            ),
         ] {
             let got = outcome(&server, &stored, mechanism, &format!("{SCRAM} {options}")).await;
             assert!(got.starts_with(expected), "{mechanism} {options}: {got}");

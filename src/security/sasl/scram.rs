@@ -157,6 +157,10 @@ fn find_token(id: &str, stored: &dyn StoredCredentials, now_ms: i64) -> Found {
     if token.expiry_ms <= now_ms {
         return Err("the delegation token has expired");
     }
+    // A client may name any owner, and controllers grant this one everything.
+    if token.owner == Principal::DECLARED {
+        return Err("the owner of the delegation token is reserved for brokers");
+    }
     let expected = Expected::Token {
         password: STANDARD.encode(token.hmac),
         owner: Identity {

@@ -107,10 +107,16 @@ impl StoredCredentials for Stored {
     }
 
     fn token(&self, id: &str) -> Option<DelegationToken> {
-        let expiries = [("valid", i64::MAX), ("expired", 1)];
+        let ann = Principal::user("ann".to_owned());
+        let (owner, expiry_ms) = match id {
+            "valid" => (ann, i64::MAX),
+            "expired" => (ann, 1),
+            "reserved" => (Principal::DECLARED, i64::MAX),
+            _ => return None,
+        };
         Some(DelegationToken {
-            owner: Principal::user("ann".to_owned()),
-            expiry_ms: expiries.iter().find(|it| it.0 == id)?.1,
+            owner,
+            expiry_ms,
             hmac: vec![1, 2, 3],
         })
     }
