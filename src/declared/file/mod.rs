@@ -35,7 +35,8 @@ pub(crate) struct LocalNode<'a> {
 
 /// Reads a file and the passwords that it refers to. An error has one message for each mistake.
 pub(crate) fn read(path: &Path, node: Option<LocalNode<'_>>) -> Result<Resources, Vec<String>> {
-    let text = read_text(path, FILE_BYTES_MAX).map_err(|why| vec![why])?;
+    let text = read_text(path, FILE_BYTES_MAX);
+    let text = text.map_err(|why| vec![format!("{} {why}", path.display())])?;
     parse(&text, path, node)
 }
 
@@ -79,14 +80,13 @@ fn parse(text: &str, path: &Path, node: Option<LocalNode<'_>>) -> Result<Resourc
     }
 }
 
-/// Reads a file in any of the encodings in which editors save it.
+/// Reads a file in any of the encodings in which editors save it. An error lacks its subject.
 fn read_text(path: &Path, max_bytes: u64) -> Result<String, String> {
-    let name = path.display();
     match Disk.read_small(path, max_bytes) {
         Ok(bytes) => Ok(encoding::decode(&bytes).text),
         Err(why) if why.kind() == io::ErrorKind::FileTooLarge => {
-            Err(format!("{name} is larger than {} KiB", max_bytes >> 10))
+            Err(format!("is larger than {} KiB", max_bytes >> 10))
         }
-        Err(why) => Err(format!("{name} cannot be read: {why}")),
+        Err(why) => Err(format!("cannot be read: {why}")),
     }
 }

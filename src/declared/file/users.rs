@@ -91,11 +91,16 @@ fn read_password(
     mistakes: &mut Mistakes,
 ) -> Option<Password> {
     let text = fields::text(&source.node, source.line, &source.key, mistakes)?;
+    // No message quotes the text, since a template may have put the password into any of the fields.
     let password = match &*source.key {
         "password_file" => read_file(text, PASSWORD_BYTES_MAX)
-            .map(|content| content.trim_end_matches(['\r', '\n']).to_owned()),
+            .map(|content| content.trim_end_matches(['\r', '\n']).to_owned())
+            .map_err(|why| format!("the file of password_file {why}")),
         "password_env" => std::env::var(text)
-            .map_err(|_| format!("the variable {text} is not set, or is not UTF-8")),
+            .map_err(|_| "the variable of password_env is not set, or is not UTF-8".to_owned()),
+        _ if text.starts_with("${") && text.ends_with('}') => {
+            Err("placeholders are not replaced; use password_env or password_file".to_owned())
+        }
         _ => Ok(text.to_owned()),
     };
     mistakes.check(source.line, password.and_then(check_password))

@@ -207,7 +207,7 @@ fn mistakes_end_the_start_before_anything_is_written() {
     let causes = [
         (3, "Unknown topic config name"),
         (4, "Topic name is invalid"),
-        (7, "the variable BILLING_PASSWORD is not set"),
+        (7, "the variable of password_env is not set"),
         (9, "ACLs would have no effect"),
     ];
     for (line, cause) in causes {
