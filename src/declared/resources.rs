@@ -10,6 +10,7 @@ use crate::config::value::Password;
 use crate::config::{BrokerConfig, OptionValues, key, topic};
 use crate::metadata::image::quotas::QuotaEntity;
 use crate::metadata::names;
+use crate::protocol::text::STRING_BYTES_MAX;
 use crate::security::acl::Acl;
 use crate::security::scram::Mechanism;
 
@@ -142,6 +143,9 @@ pub(super) fn check_replicas(replicas: usize, node: &BrokerConfig) -> Result<(),
 pub(super) fn normalize_option(name: &str, value: &str) -> Result<String, String> {
     let key = key::find(topic::TOPIC_KEYS, name);
     let key = key.ok_or_else(|| format!("Unknown topic config name: {name}"))?;
+    if value.len() > STRING_BYTES_MAX {
+        return Err(format!("{name} is longer than {STRING_BYTES_MAX} bytes"));
+    }
     let parsed = key.parse(value).map_err(|error| error.message)?;
     Ok(parsed.to_text())
 }

@@ -119,6 +119,9 @@ fn resource_name<'a>(
         let message = "'*' stands alone for all names; a prefix has 'prefixed: true' and no '*'";
         return Err(message.to_owned());
     }
+    if matches!(resource, Resource::User(_)) && !name.contains(':') {
+        return Err("user is the owner of tokens with its type, such as 'User:bob'".to_owned());
+    }
     if matches!(resource, Resource::Topic(_)) {
         let checked = names::validate_topic_name(name);
         checked.map_err(|refusal| refusal.message_or_default().to_owned())?;

@@ -278,6 +278,28 @@ acls: []
 }
 
 #[test]
+fn what_could_never_take_effect_is_a_mistake() {
+    let replicas = ["0:1"; 9000].join(",");
+    let option = format!("leader.replication.throttled.replicas: '{replicas}'");
+    let file = format!("topics: {{a: {{config: {{{option}}}}}}}");
+    assert_refused(&file, 1, "longer than 32767 bytes");
+
+    let file = "users: {ann: {acls: [{user: bob, operations: CreateTokens, deny: true}]}}";
+    assert_refused(file, 1, "such as 'User:bob'");
+    assert!(parse(&file.replace("bob", "User:bob")).is_ok());
+
+    let mut config = lone_node();
+    config.default_replication_factor = 3;
+    let node = LocalNode {
+        config: &config,
+        refuses_acls: false,
+    };
+    let file = "topics:\n  a: {replicas: 1}\n  b:\n";
+    let mistakes = super::parse(file, Path::new("f"), Some(node)).unwrap_err();
+    assert_mistakes(&mistakes, &[(3, "default.replication.factor applies")]);
+}
+
+#[test]
 fn a_wrong_shape_is_refused_with_its_cause() {
     assert_refused("topics:\n\ta: {}\n", 2, "indented with a tab");
     assert_refused(

@@ -47,6 +47,11 @@ fn read_topic(entry: &Entry, node: Option<&BrokerConfig>, mistakes: &mut Mistake
     let replicas = count("replicas", REPLICAS_MAX);
     if let Some(((line, replicas), node)) = replicas.zip(node) {
         mistakes.check(line, resources::check_replicas(replicas, node));
+    } else if let Some(node) = node.filter(|_| fields.get("replicas").is_none()) {
+        let default = usize::try_from(node.default_replication_factor).unwrap_or(1);
+        let checked = resources::check_replicas(default, node);
+        let checked = checked.map_err(|why| format!("default.replication.factor applies: {why}"));
+        mistakes.check(entry.line, checked);
     }
     let options = fields
         .get("config")
