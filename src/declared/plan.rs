@@ -204,6 +204,10 @@ impl Change {
         }
     }
 
+    pub(crate) fn concerns_topic(&self) -> bool {
+        self.placement().is_some() || matches!(self, Self::SetOptions(..))
+    }
+
     /// The topic for which the change places partitions on brokers, with their replication factor
     /// unless that is the default.
     pub(crate) fn placement(&self) -> Option<(&Arc<Topic>, Option<usize>)> {

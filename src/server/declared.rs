@@ -219,10 +219,11 @@ impl Source {
         }
     }
 
-    /// A refused change of the file ends the start, and one of the variable is only logged.
+    /// A refused password, ACL or quota ends the start. A refused topic is only logged: its cause may be
+    /// a name or an option that a client has chosen, and no client may keep all brokers from starting.
     fn report(&self, failures: &[Failure]) -> Result<(), Fault> {
         let messages = Vec::from_iter(failures.iter().map(|it| it.describe(&self.resources)));
-        if !messages.is_empty() && !self.resources.only_creates {
+        if failures.iter().any(|it| !it.change.concerns_topic()) {
             return Err(refuse_start(&messages));
         }
         log_errors(&messages);

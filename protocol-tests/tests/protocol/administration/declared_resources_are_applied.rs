@@ -236,12 +236,37 @@ fn a_change_that_the_cluster_refuses_is_named_with_its_line() {
         assert_contains(&output.stderr, &cause);
     }
     assert_eq!(tool(&node, false, &["topics", "--list"]).stdout, "a.b\n");
+
+    // What clients have done to topics keeps no broker from starting.
+    let mut client = Connection::open(&node);
+    topics::create_topic(&mut client, "c", &[("max.compaction.lag.ms", "5")]);
     node.stop();
-    node.set_option("declared.resources.file", &file);
-    node.launch();
-    let (status, log) = node.wait_for_exit();
+    let conflict = "  c: {config: {min.compaction.lag.ms: 9}}\n";
+    declare(&mut node, &format!("topics:\n  fine:\n  a_b:\n{conflict}"));
+    node.restart();
+    assert_contains(&node.output(), &cause);
+    assert_contains(&node.output(), &["line 4 of", "cannot change topic c"]);
+    let listed = tool(&node, false, &["topics", "--list"]);
+    assert_eq!(listed.stdout, "a.b\nc\nfine\n");
+}
+
+#[test]
+fn a_refused_acl_ends_the_start_before_the_broker_is_unfenced() {
+    skip_unless_barnabas!();
+    let roles = [Roles::Controller, Roles::Broker].map(|it| (BrokerKind::Barnabas, it));
+    let mut cluster = Cluster::prepare(&roles, &[]);
+    let broker = cluster.node_mut(2);
+    broker.set_option(AUTHORIZER.0, AUTHORIZER.1);
+    let file = "users:\n  ann: {acls: [{topic: a, operations: Read, deny: true}]}";
+    declare(broker, file);
+    cluster.launch(&[1, 2]);
+    let (status, log) = cluster.node_mut(2).wait_for_exit();
     assert_eq!(status.code(), Some(1));
-    assert_contains(&log, &cause);
+    assert_contains(
+        &log,
+        &["line 2 of", "cannot create ACL", "SECURITY_DISABLED"],
+    );
+    assert!(!log.contains("has been unfenced"), "{log}");
 }
 
 #[test]
