@@ -64,7 +64,7 @@ impl Plan {
         for topic in &resources.topics {
             match state.topics.get(&topic.name) {
                 None => plan.changes.push(Change::CreateTopic(topic.clone())),
-                Some(_) if resources.only_creates => {}
+                Some(_) if resources.is_variable => {}
                 Some(existing) => {
                     plan.compare_layout(topic, existing);
                     plan.compare_options(topic, existing);

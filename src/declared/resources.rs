@@ -26,8 +26,8 @@ pub(super) const DEFAULT_ENTITY: &str = "<default>";
 pub(crate) struct Resources {
     /// The name of the file or the variable.
     pub(crate) source: String,
-    /// Whether topics that exist stay as they are.
-    pub(crate) only_creates: bool,
+    /// Whether the source is the variable, which leaves existing topics as they are.
+    pub(crate) is_variable: bool,
     pub(crate) topics: Vec<Arc<Topic>>,
     pub(crate) users: Vec<Arc<User>>,
     pub(crate) quotas: Vec<Arc<Quota>>,
@@ -69,7 +69,7 @@ impl Resources {
     pub(crate) fn with_only(&self, topics: Vec<Arc<Topic>>) -> Self {
         Self {
             source: self.source.clone(),
-            only_creates: self.only_creates,
+            is_variable: self.is_variable,
             topics,
             ..Self::default()
         }

@@ -37,7 +37,7 @@ fn parse(list: &str, separators: &str, node: &BrokerConfig) -> (Resources, Vec<S
     }
     let resources = Resources {
         source: CREATE_TOPICS.to_owned(),
-        only_creates: true,
+        is_variable: true,
         topics,
         ..Resources::default()
     };
@@ -61,9 +61,18 @@ fn parse_entry(entry: &str, node: &BrokerConfig) -> Result<Topic, String> {
         replicas: Some(replicas),
         ..Topic::default()
     };
-    if !policy.is_empty() {
-        let policy = resources::normalize_option("cleanup.policy", policy)?;
-        topic.options.insert("cleanup.policy".to_owned(), policy);
+    // The script of the image passes the policy to a shell, so further arguments may follow it.
+    let mut arguments = policy.split("--config").map(str::trim);
+    let policy = arguments.next().filter(|it| !it.is_empty());
+    let options = arguments.map(|it| it.trim_start_matches('=').split_once('='));
+    for option in policy
+        .map(|it| Some(("cleanup.policy", it)))
+        .into_iter()
+        .chain(options)
+    {
+        let (name, value) = option.ok_or("write --config=name=value")?;
+        let value = resources::normalize_option(name, value)?;
+        topic.options.insert(name.to_owned(), value);
     }
     Ok(topic)
 }
@@ -88,6 +97,21 @@ mod tests {
         let (found, mistakes) = topics("a:1:1:compact,delete;", ";");
         assert_eq!(found, ["a 1 1 cleanup.policy=compact,delete"]);
         assert!(mistakes.is_empty());
+    }
+
+    #[test]
+    fn further_options_may_follow_the_policy() {
+        let list =
+            "a:1:1:delete --config=retention.ms=5 --config segment.ms=6,b:1:1:delete --config";
+        let (found, mistakes) = topics(list, "");
+        assert_eq!(
+            found,
+            ["a 1 1 cleanup.policy=delete retention.ms=5 segment.ms=6"]
+        );
+        assert!(
+            mistakes[0].ends_with("write --config=name=value"),
+            "{mistakes:?}"
+        );
     }
 
     #[test]

@@ -84,9 +84,11 @@ impl Declarations {
         Ok((!sources.is_empty()).then(|| Self(sources.into_iter().map(Arc::new).collect())))
     }
 
-    /// The topics by name, for their automatic creation.
+    /// The topics of the file by name, for their automatic creation. Those of the variable get the
+    /// defaults, as in its image, which a single broker can create even if the entry needs three.
     pub(super) fn topics(&self) -> HashMap<String, CreatableTopic> {
-        let topics = self.0.iter().flat_map(|it| &it.topics);
+        let files = self.0.iter().filter(|it| !it.is_variable);
+        let topics = files.flat_map(|it| &it.topics);
         topics
             .map(|it| (it.name.clone(), it.to_creatable()))
             .collect()
@@ -100,7 +102,7 @@ impl Declarations {
     ) -> Result<PendingTopics, Fault> {
         let config = node.options.startup_config();
         let default_replicas = usize::try_from(config.default_replication_factor).unwrap_or(1);
-        let (mut sources, mut needed) = (Vec::new(), 0);
+        let mut sources = Vec::new();
         for resources in self.0 {
             let client_id = format!("{} on node {}", resources.source, node.node_id);
             let mut source = Source {
@@ -113,13 +115,11 @@ impl Declarations {
             source.log_plan(&plan);
             let placements = plan.changes.iter().filter_map(Change::placement);
             let replicas = placements.map(|(_, replicas)| replicas.unwrap_or(default_replicas));
-            needed = needed.max(replicas.max().unwrap_or(0));
-            source.keep_topics_of(plan.changes.iter());
-            sources.push(source);
-        }
-        sources.retain(Source::has_topics);
-        if !sources.is_empty() {
-            wait_for_registrations(node, config.dev_brokers.unwrap_or(needed)).await;
+            if let Some(needed) = replicas.max() {
+                wait_for_registrations(node, needed, source.resources.is_variable).await;
+                source.keep_topics_of(plan.changes.iter());
+                sources.push(source);
+            }
         }
         let node = node.clone();
         Ok(PendingTopics { node, sources })
@@ -268,19 +268,29 @@ impl Sender for Source {
     }
 }
 
-async fn wait_for_registrations(node: &NodeServices, needed: usize) {
-    let image = node.metadata.borrow().image.clone();
-    let registered = broker_counts(&image).0;
+async fn wait_for_registrations(node: &NodeServices, replicas: usize, is_variable: bool) {
+    let (config, image) = (
+        node.options.startup_config(),
+        node.metadata.borrow().image.clone(),
+    );
+    let (registered, needed) = (
+        broker_counts(&image).0,
+        config.dev_brokers.unwrap_or(replicas),
+    );
     if registered >= needed || image.partitions_on_broker(node.node_id).next().is_some() {
         return;
     }
-    let limit_ms = node.options.startup_config().declared_resources_wait_ms;
+    let mut limit = duration_from_ms(config.declared_resources_wait_ms.into());
+    // The variable often asks a single broker for three replicas, which delays no start in its image.
+    if is_variable && config.dev_brokers.is_none() {
+        limit = limit.min(PEER_WAIT);
+    }
+    let limit_ms = limit.as_millis();
     info!(
         needed,
         registered, limit_ms, "waiting for the brokers that declared topics need"
     );
-    let are_enough = |image: &MetadataImage| broker_counts(image).0 >= needed;
-    wait_for(node, duration_from_ms(limit_ms.into()), are_enough).await;
+    wait_for(node, limit, |image| broker_counts(image).0 >= needed).await;
 }
 
 async fn wait_for(

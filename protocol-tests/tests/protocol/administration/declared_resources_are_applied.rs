@@ -372,10 +372,6 @@ fn the_variable_creates_missing_topics_and_leaves_the_others() {
     node.set_env("KAFKA_CREATE_TOPICS_SEPARATOR", "\n");
     node.restart();
     assert_contains(&describe(&node, false, "a"), &["PartitionCount: 2"]);
-    // The automatic creation of a declared topic gives it no defaults.
-    let mut client = Connection::open(&node);
-    topics::delete_topic(&mut client, "c");
-    client.call(12, &metadata("c").with_allow_auto_topic_creation(true));
     assert_contains(
         &describe(&node, false, "c"),
         &["PartitionCount: 3", "=compact,delete"],
@@ -386,6 +382,19 @@ fn the_variable_creates_missing_topics_and_leaves_the_others() {
         &["the entry 'wrong' of KAFKA_CREATE_TOPICS is ignored"],
     );
     assert!(!log.contains("unknown options"), "{log}");
+}
+
+#[test]
+fn a_single_broker_starts_although_the_variable_needs_three() {
+    skip_unless_barnabas!();
+    let roles = [(BrokerKind::Barnabas, Roles::Both)];
+    let mut cluster = Cluster::prepare(&roles, &[("declared.resources.wait.ms", "600000")]);
+    cluster.node_mut(1).set_env("KAFKA_CREATE_TOPICS", "a:2:3");
+    cluster.start_all();
+    let request = metadata("a").with_allow_auto_topic_creation(true);
+    Connection::open(cluster.node(1)).call(12, &request);
+    let partitions = cluster.wait_for_partitions("a", |it| !it.is_empty());
+    assert_eq!((partitions.len(), partitions[0].replicas.len()), (1, 1));
 }
 
 #[test]
