@@ -62,16 +62,21 @@ impl Failure {
         codes.contains(&self.refusal.code)
     }
 
-    /// Whether a new plan may succeed without an action of the operator.
-    pub(crate) fn is_transient(&self) -> bool {
+    /// Whether no active controller has responded.
+    pub(crate) fn lacks_controller(&self) -> bool {
         let codes = [
             ErrorCode::RequestTimedOut,
             ErrorCode::NotController,
             ErrorCode::NetworkException,
-            // A new controller returns this until it has loaded the ACLs.
-            ErrorCode::UnknownServerError,
         ];
-        self.is_conflict() || codes.contains(&self.refusal.code)
+        codes.contains(&self.refusal.code)
+    }
+
+    /// Whether a new plan may succeed without an action of the operator.
+    pub(crate) fn is_transient(&self) -> bool {
+        // A new controller returns this until it has loaded the ACLs.
+        let may_be_loading = self.refusal.code == ErrorCode::UnknownServerError;
+        self.is_conflict() || self.lacks_controller() || may_be_loading
     }
 
     /// Names the line, the change and the cause.

@@ -45,6 +45,8 @@ use crate::security::principal::Principal;
 const PEER_WAIT: Duration = Duration::from_secs(2);
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(1);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
+/// The most retries after responses of a controller. They take at least 20 s.
+const RETRIES_MAX: u32 = 16;
 /// The most lines of the log about differences that stay, or about refused changes.
 const LINES_MAX: usize = 50;
 
@@ -196,7 +198,7 @@ struct Source {
 impl Source {
     /// Makes the selected changes. Returns the last plan, and the failures that waiting cannot end.
     async fn apply(&mut self, select: fn(&Change) -> bool) -> Result<(Plan, Vec<Failure>), Fault> {
-        let mut backoff = Backoff::doubling(RETRY_DELAY_MIN);
+        let mut retries = Retries::new();
         loop {
             let (resources, image) = (self.resources.clone(), self.metadata.borrow().image.clone());
             let compare =
@@ -206,7 +208,7 @@ impl Source {
                 .map_err(|_| Fault::Stopped)?;
             let selected = Vec::from_iter(plan.changes.iter().filter(|it| select(it)).cloned());
             let failures = requests::send_changes(self, &selected, Mode::Execute).await;
-            let Some(failure) = failures.iter().find(|it| it.is_transient()) else {
+            let Some((failure, delay)) = retries.after(&failures) else {
                 return Ok((plan, failures));
             };
             if !failure.is_conflict() {
@@ -215,7 +217,7 @@ impl Source {
                     failure.describe(&self.resources)
                 );
             }
-            clock::sleep(backoff.next_delay(RETRY_DELAY_MAX)).await;
+            clock::sleep(delay).await;
         }
     }
 
@@ -265,6 +267,30 @@ impl Sender for Source {
         version: i16,
     ) -> Result<R::Response, Refusal> {
         self.client.call(request, version).await
+    }
+}
+
+/// Decides about the next attempt. A broker cannot start without a controller anyway, so only the wait
+/// for one has no limit.
+struct Retries {
+    backoff: Backoff,
+    after_responses: u32,
+}
+
+impl Retries {
+    fn new() -> Self {
+        Self {
+            backoff: Backoff::doubling(RETRY_DELAY_MIN),
+            after_responses: 0,
+        }
+    }
+
+    /// Returns the failure that deserves another attempt, and the delay before it.
+    fn after<'a>(&mut self, failures: &'a [Failure]) -> Option<(&'a Failure, Duration)> {
+        let failure = failures.iter().find(|it| it.is_transient())?;
+        self.after_responses += u32::from(!failure.lacks_controller());
+        let delay = self.backoff.next_delay(RETRY_DELAY_MAX);
+        (self.after_responses <= RETRIES_MAX).then_some((failure, delay))
     }
 }
 
@@ -335,5 +361,25 @@ fn refuse_start(messages: &[String]) -> Fault {
 fn log_errors(messages: &[String]) {
     for message in messages.iter().take(LINES_MAX + 1) {
         error!("{message}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_missing_controller_is_waited_for_without_a_limit() {
+        let mut retries = Retries::new();
+        let mut count_retries = |code: ErrorCode| {
+            let failures = [Failure {
+                change: Change::CreateTopic(Arc::default()),
+                refusal: code.into(),
+            }];
+            (0..100).map_while(|_| retries.after(&failures)).count()
+        };
+        assert_eq!(count_retries(ErrorCode::InvalidConfig), 0);
+        assert_eq!(count_retries(ErrorCode::RequestTimedOut), 100);
+        assert_eq!(count_retries(ErrorCode::UnknownServerError), 16);
     }
 }
