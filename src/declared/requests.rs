@@ -99,15 +99,16 @@ pub(crate) async fn send_changes(
     let mut batches = Vec::from_iter(alike.flat_map(|it| it.chunks(CHANGES_MAX)));
     batches.reverse();
     let mut failures = Vec::new();
-    let mut unreachable: Option<Refusal> = None;
+    let mut final_refusal: Option<Refusal> = None;
     while let Some(batch) = batches.pop() {
         // After a request without a response, the others would only wait as long, or break the order.
-        let sent = match &unreachable {
+        let sent = match &final_refusal {
             None => Box::pin(send_batch(sender, batch, mode)).await,
             Some(refusal) => Err(refusal.clone()),
         };
-        let outcomes = sent
-            .unwrap_or_else(|refusal| vec![Err(unreachable.insert(refusal).clone()); batch.len()]);
+        let outcomes = sent.unwrap_or_else(|refusal| {
+            vec![Err(final_refusal.insert(refusal).clone()); batch.len()]
+        });
         let is_too_large = |it: &Outcome| {
             it.as_ref()
                 .is_err_and(|it| it.code == ErrorCode::PolicyViolation)
@@ -116,6 +117,10 @@ pub(crate) async fn send_changes(
             let (first, second) = batch.split_at(batch.len() / 2);
             batches.extend([second, first]);
             continue;
+        }
+        // The first requests have the denials, without which the later ones would allow too much.
+        if Api::of(batch[0]) == Api::CreateAcls {
+            final_refusal = outcomes.iter().find_map(|it| it.clone().err());
         }
         for (change, outcome) in batch.iter().zip(outcomes) {
             failures.extend(outcome.err().map(|refusal| Failure {
@@ -368,4 +373,46 @@ fn in_order<K: Eq + std::hash::Hash>(
     };
     keys.map(|key| results.remove(&key).unwrap_or_else(missing))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::CreateAclsResponse;
+    use kafka_protocol::messages::create_acls_response::AclCreationResult;
+    use kafka_protocol::protocol::{Decodable, Encodable};
+
+    use super::*;
+    use crate::declared::file::file_test::parse;
+    use crate::declared::plan::Plan;
+    use crate::declared::state::ClusterState;
+
+    /// Refuses the ACLs of the first request, and accepts all later ones.
+    struct LoadingController(Option<ErrorCode>);
+
+    impl Sender for LoadingController {
+        async fn send<R: Request>(&mut self, _: &R, version: i16) -> Result<R::Response, Refusal> {
+            let code = self.0.take().map_or(0, ErrorCode::code);
+            let results = vec![AclCreationResult::default().with_error_code(code); CHANGES_MAX];
+            let (response, mut bytes) = (CreateAclsResponse::default(), Vec::new());
+            response
+                .with_results(results)
+                .encode(&mut bytes, version)
+                .unwrap();
+            Ok(R::Response::decode(&mut bytes::Bytes::from(bytes), version).unwrap())
+        }
+    }
+
+    #[tokio::test]
+    async fn no_grant_follows_a_refused_denial() {
+        let grants = (0..CHANGES_MAX).map(|n| format!("{{topic: t{n}, operations: All}},"));
+        let denial = "{topic: '*', operations: Delete, deny: true}";
+        let file = format!(
+            "users: {{ann: {{acls: [{}{denial}]}}}}",
+            String::from_iter(grants)
+        );
+        let plan = Plan::new(&parse(&file).unwrap(), &ClusterState::default());
+        let controller = &mut LoadingController(Some(ErrorCode::UnknownServerError));
+        let failures = send_changes(controller, &plan.changes, Mode::Execute).await;
+        assert_eq!(failures.len(), CHANGES_MAX + 1);
+    }
 }
