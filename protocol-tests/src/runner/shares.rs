@@ -55,6 +55,7 @@ const SHARES: &[(&str, Share)] = &[
     ("kubernetes_example_forms_a_cluster", Share::None),
     ("quorum_survives_lost_controllers", Share::None),
     ("acls_are_enforced", Share::None),
+    ("declared_resources_are_applied::a_dry_run_fails_without_a_controller", Share::None),
     ("declared_resources_are_applied::a_single_broker_starts_although_the_variable_needs_three", Share::None),
     ("declared_resources_are_applied::brokers_that_start_together_wait_for_each_other_but_not_at_a_restart", Share::None),
     ("nodes_stop_and_start", Share::None),

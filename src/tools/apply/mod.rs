@@ -68,18 +68,20 @@ async fn apply(args: &ApplyArgs) -> Result<(), Vec<String>> {
     for difference in &plan.kept {
         print_line(format_args!("keep: {difference}"));
     }
-    let mut refused = requests::send_changes(&mut remote, &plan.changes, Mode::Validate).await;
+    let mut refused = remote.send_plan(&plan, &resources, Mode::Validate).await?;
     // A dry run needs only the permissions to describe.
-    refused.retain(|it| !(it.is_transient() || args.dry_run && is_denial(it)));
+    refused.retain(|it| !(args.dry_run && is_denial(it)));
     if !refused.is_empty() {
         print_line("Nothing was changed.");
         return Err(describe(&refused, &resources));
     }
-    let summary = summary(&plan, args.dry_run);
     if !args.dry_run {
-        remote.carry_out(plan, &resources).await?;
+        let failures = remote.send_plan(&plan, &resources, Mode::Execute).await?;
+        if !failures.is_empty() {
+            return Err(describe(&failures, &resources));
+        }
     }
-    print_line(summary);
+    print_line(summary(&plan, args.dry_run));
     Ok(())
 }
 
@@ -92,22 +94,20 @@ impl Remote {
         Ok(Plan::new(resources, &state.map_err(|why| vec![why])?))
     }
 
-    async fn carry_out(
+    /// Sends the changes, and those of a new plan after a failure that may pass.
+    async fn send_plan(
         &mut self,
-        mut plan: Plan,
+        plan: &Plan,
         resources: &Resources,
-    ) -> Result<(), Vec<String>> {
+        mode: Mode,
+    ) -> Result<Vec<Failure>, Vec<String>> {
         let mut retries = self.0.retries();
-        loop {
-            let failures = requests::send_changes(self, &plan.changes, Mode::Execute).await;
-            if failures.is_empty() {
-                return Ok(());
-            }
-            if !failures.iter().any(Failure::is_transient) || !retries.wait().await {
-                return Err(describe(&failures, resources));
-            }
-            plan = self.plan(resources).await?;
+        let mut failures = requests::send_changes(self, &plan.changes, mode).await;
+        while failures.iter().any(Failure::is_transient) && retries.wait().await {
+            let plan = self.plan(resources).await?;
+            failures = requests::send_changes(self, &plan.changes, mode).await;
         }
+        Ok(failures)
     }
 }
 

@@ -361,6 +361,31 @@ fn another_node_executes_the_requests_of_a_start_and_of_apply() {
 }
 
 #[test]
+fn a_dry_run_fails_without_a_controller() {
+    skip_unless_barnabas!();
+    let roles = [Roles::Controller, Roles::Broker].map(|it| (BrokerKind::Barnabas, it));
+    let mut cluster = Cluster::prepare(&roles, &[]);
+    cluster.start_all();
+    cluster.kill(1);
+    let node = cluster.node(2);
+    let file = write(node, "new.yaml", "topics: {orders: }");
+    let limits = "request.timeout.ms=300\ndefault.api.timeout.ms=300\n";
+    let (limits, bootstrap) = (write(node, "limits.properties", limits), node.bootstrap());
+    let access = [
+        "--bootstrap-server",
+        &bootstrap,
+        "--command-config",
+        &limits,
+    ];
+    let output = run_built_in_tool(
+        "apply",
+        &[&[&*file, "--dry-run"][..], &access].concat(),
+        b"",
+    );
+    assert_eq!(output.status, "1", "{}", output.stdout);
+}
+
+#[test]
 fn the_variable_creates_missing_topics_and_leaves_the_others() {
     skip_unless_barnabas!();
     let mut node = Broker::prepare(&[]);
