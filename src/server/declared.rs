@@ -43,6 +43,8 @@ use crate::security::principal::Principal;
 /// How long new partitions wait for brokers that seem to be starting too. Otherwise the first broker
 /// would lead all of them.
 const PEER_WAIT: Duration = Duration::from_secs(2);
+/// How long a broker waits for its metadata to show a new topic, which a client may delete at once.
+const METADATA_WAIT: Duration = Duration::from_secs(10);
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(1);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 /// The most retries after responses of a controller. They take at least 20 s.
@@ -167,7 +169,8 @@ impl PendingTopics {
         }
         let brokers = broker_counts(&self.node.metadata.borrow().image);
         for source in &mut self.sources {
-            let (_, failures) = source.apply(|_| true).await?;
+            let (plan, failures) = source.apply(|_| true).await?;
+            wait_for_new_partitions(&self.node, &plan, &failures).await;
             let lacks_brokers =
                 |it: &Failure| it.refusal.code == ErrorCode::InvalidReplicationFactor;
             let (waiting, refused): (Vec<_>, Vec<_>) =
@@ -317,6 +320,21 @@ async fn wait_for_registrations(node: &NodeServices, replicas: usize, is_variabl
         registered, limit_ms, "waiting for the brokers that declared topics need"
     );
     wait_for(node, limit, |image| broker_counts(image).0 >= needed).await;
+}
+
+/// With a controller of Apache Kafka, the response arrives before the metadata.
+async fn wait_for_new_partitions(node: &NodeServices, plan: &Plan, failures: &[Failure]) {
+    let failed = failures.iter().filter_map(|it| it.change.placement());
+    let failed: HashSet<_> = failed.map(|(topic, _)| &topic.name).collect();
+    let are_known = |image: &MetadataImage| {
+        let mut placed = plan.changes.iter().filter_map(Change::placement);
+        placed.all(|(topic, _)| {
+            let known = image.topics.topic_by_name(&topic.name);
+            failed.contains(&topic.name)
+                || known.is_some_and(|it| it.partitions.len() >= topic.partitions.unwrap_or(0))
+        })
+    };
+    wait_for(node, METADATA_WAIT, are_known).await;
 }
 
 async fn wait_for(

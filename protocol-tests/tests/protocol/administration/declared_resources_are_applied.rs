@@ -337,6 +337,7 @@ fn another_node_executes_the_requests_of_a_start_and_of_apply() {
     let first = SHOP.replace("password_env", "password");
     declare(cluster.node_mut(2), &first);
     cluster.start_all();
+    assert_eq!(cluster.partitions_at(2, "orders").unwrap().len(), 3);
     let node = cluster.node(1);
     let apply = |text: &str, words: &[&str]| {
         let file = write(node, "new.yaml", text);
