@@ -8,7 +8,8 @@
 //!
 //! The directory of each node gets a mark when it is created. Every normal node deletes the mark at its
 //! start, and so do earlier releases and Apache Kafka. A directory without it is neither reset nor
-//! opened, since a step of the clock would delete its records too.
+//! opened, since a step of the clock would delete its records too. The same holds if any other log
+//! directory lies in a place that a reset deletes.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -21,7 +22,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tracing::warn;
 
 use crate::base::NodeId;
-use crate::log::layout::META_PROPERTIES;
+use crate::log::layout::{META_PROPERTIES, PartitionDirName};
 use crate::os::disk::{self, Disk, FileLock};
 use crate::os::{random, tasks};
 use crate::quorum::{DEV_MARK, PARTITION_DIR};
@@ -43,6 +44,8 @@ pub(crate) enum Fault {
         .0.display()
     )]
     Foreign(PathBuf),
+    #[error("{} lies in the log directory {}; choose another place", .dir.display(), .log_dir.display())]
+    InLogDir { dir: PathBuf, log_dir: PathBuf },
     #[error("{} is in use by another process", .0.display())]
     Locked(PathBuf),
     #[error("{} has a cluster with {stored}, and not {given}", .dir.display())]
@@ -107,6 +110,10 @@ impl DataLocation {
             // The crash of a node leaves the page cache intact, and no process reads the data later.
             disk::skip_all_syncs();
             at(root, Disk.create_private_dir(root))?;
+        } else if let Some(log_dir) = log_dir_above(root) {
+            // A broker does not start with a directory that is no partition.
+            let dir = root.clone();
+            return Err(Fault::InLogDir { dir, log_dir });
         }
         at(root, Disk.create_dir_all(root))?;
         let names = list(root)?;
@@ -158,11 +165,7 @@ impl DataDir {
         };
         data.check_marks()?;
         write_state(&root, &stored)?;
-        let is_earlier = |name: &&String| {
-            let number = name.strip_prefix(DELETED_PREFIX);
-            number.is_some_and(|it| it.parse::<u32>().is_ok())
-        };
-        for name in list(&root)?.iter().filter(is_earlier) {
+        for name in list(&root)?.iter().filter(|name| is_earlier_cluster(name)) {
             remove(&root.join(name));
         }
         if !Disk.exists(&root.join(CLUSTER_DIR)) {
@@ -180,16 +183,21 @@ impl DataDir {
         self.stored.lock().resets
     }
 
-    /// Fails if a normal node has used a directory of the cluster, or has added one.
+    /// Fails if a normal node has used a directory of the cluster, or one that a reset deletes.
     pub(super) fn check_marks(&self) -> Result<(), Fault> {
-        let cluster = self.location.root.join(CLUSTER_DIR);
-        if !Disk.exists(&cluster) {
-            return Ok(());
-        }
-        for entry in at(&cluster, Disk.list(&cluster))? {
-            let path = cluster.join(&entry.name);
-            let is_marked = Disk.exists(&path.join(PARTITION_DIR).join(DEV_MARK));
-            if (entry.is_dir || entry.name == META_PROPERTIES) && !is_marked {
+        let root = &self.location.root;
+        for name in list(root)? {
+            let path = root.join(&name);
+            let foreign = match &*name {
+                CLUSTER_DIR => find_foreign_node(&path)?,
+                NEW_DIR if !is_log_dir(&path) => log_dir_below(&path),
+                // The nodes in an earlier cluster lose their marks while it is deleted.
+                name if name == NEW_DIR || is_earlier_cluster(name) => {
+                    is_log_dir(&path).then_some(path)
+                }
+                _ => None,
+            };
+            if let Some(path) = foreign {
                 return Err(Fault::Foreign(path));
             }
         }
@@ -204,9 +212,14 @@ impl DataDir {
             let _permit = permit;
             let resets = this.resets().saturating_add(1);
             let earlier = this.location.root.join(format!("{DELETED_PREFIX}{resets}"));
+            let replaced = this.replace_cluster(resets, &earlier);
+            // After a failure, the directory with that name may be that of a normal node.
+            let is_own = replaced.is_ok();
             // The receiver is gone if the process ends.
-            let _ = done.send(this.replace_cluster(resets, &earlier));
-            remove(&earlier);
+            let _ = done.send(replaced);
+            if is_own {
+                remove(&earlier);
+            }
         });
         let replaced = replaced.await.map_err(io::Error::other);
         at(&self.location.root, replaced)?
@@ -260,6 +273,52 @@ impl DataDir {
 /// With a hyphen before the number, a broker would take the directory for a partition.
 fn node_name(id: NodeId) -> String {
     format!("node{id}")
+}
+
+fn is_earlier_cluster(name: &str) -> bool {
+    let number = name.strip_prefix(DELETED_PREFIX);
+    number.is_some_and(|it| it.parse::<u32>().is_ok())
+}
+
+fn is_log_dir(dir: &Path) -> bool {
+    Disk.exists(&dir.join(META_PROPERTIES))
+}
+
+/// Finds a directory in `cluster` that is no node of `barnabas dev`, or a log directory in a node.
+fn find_foreign_node(cluster: &Path) -> Result<Option<PathBuf>, Fault> {
+    if is_log_dir(cluster) {
+        return Ok(Some(cluster.to_owned()));
+    }
+    let find = |node: PathBuf| match Disk.exists(&node.join(PARTITION_DIR).join(DEV_MARK)) {
+        true => log_dir_below(&node),
+        // Listing follows a symbolic link, as a node would.
+        false => Disk.list(&node).is_ok().then_some(node),
+    };
+    let names = list(cluster)?;
+    Ok(names.iter().map(|name| cluster.join(name)).find_map(find))
+}
+
+/// Partitions are not listed, since there may be thousands. A directory that cannot be listed cannot
+/// be deleted either.
+fn log_dir_below(dir: &Path) -> Option<PathBuf> {
+    let entries = Disk.list(dir).unwrap_or_default();
+    entries.iter().filter(|it| it.is_dir).find_map(|entry| {
+        let path = dir.join(&entry.name);
+        if is_log_dir(&path) {
+            return Some(path);
+        }
+        let is_partition = PartitionDirName::parse(&entry.name) != PartitionDirName::Other;
+        (!is_partition).then(|| log_dir_below(&path))?
+    })
+}
+
+/// The directory need not exist, and its path may have symbolic links.
+fn log_dir_above(dir: &Path) -> Option<PathBuf> {
+    let parent = match Disk.canonical(dir) {
+        Ok(dir) => dir.parent()?.to_owned(),
+        Err(_) => dir.ancestors().find_map(|it| Disk.canonical(it).ok())?,
+    };
+    parent.ancestors().find(|it| is_log_dir(it)).map(Into::into)
 }
 
 fn read_state(root: &Path) -> Result<Option<Stored>, Fault> {

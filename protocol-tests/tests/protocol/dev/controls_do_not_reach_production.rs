@@ -1,6 +1,8 @@
 //! The control API exists only under `barnabas dev`, is closed to web pages, and leaves the data of
 //! normal nodes alone.
 
+use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 
@@ -142,6 +144,10 @@ fn the_directory_of_a_normal_node_is_not_opened() {
         let log = refused(1, &["--data-dir", utf8(dir)]);
         assert!(log.contains("neither opened nor reset"), "{log}");
     }
+    let link = tempfile::tempdir().unwrap();
+    symlink(node.log_dir(), link.path().join("logs")).unwrap();
+    let inside = link.path().join("logs/tests/dev");
+    assert!(refused(1, &["--data-dir", utf8(&inside)]).contains("lies in the log directory"));
     let option = format!("log.dirs={}", node.log_dir().display());
     assert!(refused(1, &["--override", &option]).contains("use --data-dir"));
     assert_eq!(files(node.directory()), before);
@@ -173,4 +179,38 @@ fn data_that_a_normal_node_has_used_is_never_reset() {
     assert!(dev.end_with(Signal::SIGTERM).success());
     assert!(refused(1, &arguments).contains("neither opened nor reset"));
     assert_eq!(files(&dir), before);
+}
+
+#[test]
+fn a_log_directory_in_any_place_that_a_reset_deletes_prevents_it() {
+    skip_unless_barnabas!();
+    let (data, outside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let arguments = ["--data-dir", utf8(data.path())];
+    let dev = DevCluster::start_with(1, &arguments);
+    let format = |dir: &Path| {
+        fs::create_dir_all(dir).unwrap();
+        fs::write(dir.join("meta.properties"), "version=1\n").unwrap();
+    };
+    for place in [
+        "new",
+        "new/logs",
+        "deleted-1",
+        "cluster/other",
+        "cluster/node1/kafka-1",
+        "cluster/node1/logs/broker",
+    ] {
+        let dir = data.path().join(place);
+        format(&dir);
+        let reply = dev.call("POST", "/reset", "");
+        assert!(reply.expect_error(409, "foreign_data").contains(place));
+        fs::remove_dir_all(dir).unwrap();
+    }
+    dev.post("/reset", "{}");
+    assert!(dev.end_with(Signal::SIGTERM).success());
+
+    let node = data.path().join("cluster/node1");
+    fs::remove_dir_all(&node).unwrap();
+    format(outside.path());
+    symlink(outside.path(), node).unwrap();
+    assert!(refused(1, &arguments).contains("neither opened nor reset"));
 }
