@@ -294,7 +294,7 @@ impl Cluster {
         if let Ok(earlier) = self.node(id) {
             earlier.crash().await;
         }
-        self.data.check_marks()?;
+        self.data.prepare_node(id)?;
         let failed = |cause| Fault::Start { node: id, cause };
         let config = self.configs[&id].clone();
         let launched = DevNode::launch(config, self.dev_parts(), self.ports.brokers.len());

@@ -204,6 +204,16 @@ impl DataDir {
         Ok(())
     }
 
+    /// Checks the data before the start of a node. A test may have deleted or emptied its directory.
+    pub(super) fn prepare_node(&self, id: NodeId) -> Result<(), Fault> {
+        self.check_marks()?;
+        let dir = self.location.of_node(id);
+        match is_marked(&dir) {
+            true => Ok(()),
+            false => mark(&dir),
+        }
+    }
+
     /// Replaces the directories of all nodes, which must have ended. The old ones are deleted later.
     pub(super) async fn reset(self: &Arc<Self>) -> Result<(), Fault> {
         let permit = self.deletions.clone().acquire_owned().await;
@@ -260,9 +270,7 @@ impl DataDir {
         let new = root.join(NEW_DIR);
         remove(&new);
         for id in &self.nodes {
-            let log = new.join(node_name(*id)).join(PARTITION_DIR);
-            at(&log, Disk.create_dir_all(&log))?;
-            at(&log, Disk.write_atomically(&log.join(DEV_MARK), b""))?;
+            mark(&new.join(node_name(*id)))?;
         }
         at(&new, Disk.sync_dir(&new))?;
         at(&new, Disk.rename(&new, &root.join(CLUSTER_DIR)))?;
@@ -273,6 +281,16 @@ impl DataDir {
 /// With a hyphen before the number, a broker would take the directory for a partition.
 fn node_name(id: NodeId) -> String {
     format!("node{id}")
+}
+
+fn mark(node: &Path) -> Result<(), Fault> {
+    let log = node.join(PARTITION_DIR);
+    at(&log, Disk.create_dir_all(&log))?;
+    at(&log, Disk.write_atomically(&log.join(DEV_MARK), b""))
+}
+
+fn is_marked(node: &Path) -> bool {
+    Disk.exists(&node.join(PARTITION_DIR).join(DEV_MARK))
 }
 
 fn is_earlier_cluster(name: &str) -> bool {
@@ -289,13 +307,21 @@ fn find_foreign_node(cluster: &Path) -> Result<Option<PathBuf>, Fault> {
     if is_log_dir(cluster) {
         return Ok(Some(cluster.to_owned()));
     }
-    let find = |node: PathBuf| match Disk.exists(&node.join(PARTITION_DIR).join(DEV_MARK)) {
+    let find = |node: PathBuf| match is_marked(&node) {
         true => log_dir_below(&node),
-        // Listing follows a symbolic link, as a node would.
-        false => Disk.list(&node).is_ok().then_some(node),
+        false => may_have_data(&node).then_some(node),
     };
     let names = list(cluster)?;
     Ok(names.iter().map(|name| cluster.join(name)).find_map(find))
+}
+
+/// Follows a symbolic link, as a node would.
+fn may_have_data(path: &Path) -> bool {
+    use io::ErrorKind::{NotADirectory, NotFound};
+    match Disk.list(path) {
+        Ok(entries) => !entries.is_empty(),
+        Err(error) => ![NotADirectory, NotFound].contains(&error.kind()),
+    }
 }
 
 /// Partitions are not listed, since there may be thousands. A directory that cannot be listed cannot

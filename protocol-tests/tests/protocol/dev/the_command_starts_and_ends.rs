@@ -63,6 +63,23 @@ fn a_given_directory_keeps_the_cluster_and_its_used_producer_ids() {
 }
 
 #[test]
+fn a_node_that_has_lost_its_directory_is_not_taken_for_a_normal_one() {
+    skip_unless_barnabas!();
+    let data = tempfile::tempdir().unwrap();
+    let dev = DevCluster::start_with(1, &["--data-dir", utf8(data.path())]);
+    let node = data.path().join("cluster/node1");
+    for is_emptied in [false, true] {
+        dev.post("/nodes/1/stop", r#"{"mode":"crash"}"#);
+        fs::remove_dir_all(&node).unwrap();
+        if is_emptied {
+            fs::create_dir(&node).unwrap();
+        }
+        dev.post("/nodes/1/start", "{}");
+        dev.post("/reset", "{}");
+    }
+}
+
+#[test]
 fn ports_follow_the_first_and_options_reach_every_node() {
     skip_unless_barnabas!();
     let first = free_ports(2);
