@@ -139,7 +139,7 @@ pub(crate) fn choose_directories(
 ) -> Vec<String> {
     let mut messages = Vec::new();
     for setting in settings {
-        if !DIRECTORY_OPTIONS.contains(&setting.name.as_str()) {
+        if !DIRECTORY_OPTIONS.contains(&setting.name.as_str()) || setting.origin == Origin::Dev {
             continue;
         }
         let java = parse_list(setting.java_value.as_ref().unwrap_or(&setting.value));

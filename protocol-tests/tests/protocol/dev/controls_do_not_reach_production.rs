@@ -154,6 +154,16 @@ fn the_directory_of_a_normal_node_is_not_opened() {
 }
 
 #[test]
+fn no_part_of_the_name_of_the_data_directory_is_a_comment() {
+    skip_unless_barnabas!();
+    let parent = tempfile::tempdir().unwrap();
+    let data = parent.path().join("run #1");
+    let _dev = DevCluster::start_with(1, &["--data-dir", utf8(&data)]);
+    assert!(data.join("cluster/node1/meta.properties").exists());
+    assert!(!parent.path().join("run").exists());
+}
+
+#[test]
 fn data_that_a_normal_node_has_used_is_never_reset() {
     skip_unless_barnabas!();
     let data = tempfile::tempdir().unwrap();
