@@ -12,7 +12,9 @@ use tracing::warn;
 use super::settings::{self, StartArgs};
 use super::signals::StopSignals;
 use crate::config::listeners::HttpAddress;
-use crate::dev::{Cluster, ControlServer, DataLocation, NodeOptions, Ports, parse_host};
+use crate::dev::{
+    Cluster, ControlServer, DataLocation, NodeOptions, Ports, check_metrics_ports, parse_host,
+};
 use crate::os::disk::Disk;
 
 /// Each node has threads and files of its own.
@@ -93,6 +95,7 @@ async fn open_cluster(args: &mut DevArgs) -> Result<Arc<Cluster>, String> {
     };
     let first = settings::load_completed_config(&args.options, |all| options.complete(all))?;
     let configs = options.configs(&first)?;
+    check_metrics_ports(&configs, &args.http)?;
     let opened = Cluster::open(ports, location, configs, args.advertised_host.take());
     opened.map_err(|fault| fault.to_string())
 }

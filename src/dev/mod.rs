@@ -30,5 +30,5 @@ mod settle;
 pub(crate) use self::cluster::Cluster;
 pub(crate) use self::control::{ControlServer, parse_host};
 pub(crate) use self::data_dir::DataLocation;
-pub(crate) use self::options::NodeOptions;
+pub(crate) use self::options::{NodeOptions, check_metrics_ports};
 pub(crate) use self::ports::Ports;

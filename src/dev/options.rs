@@ -82,8 +82,8 @@ impl NodeOptions<'_> {
             "listener.security.protocol.map",
             protocols.replace(",,", ","),
         ));
-        if !given("authorizer.class.name").is_empty() {
-            // The nodes do not log in at each other.
+        if given("authorizer.class.name") == STANDARD_AUTHORIZER {
+            // The nodes do not log in at each other. With this user, another class would be ignored.
             let users = format!("{};User:ANONYMOUS", given("super.users"));
             fixed.push(("super.users", users.trim_start_matches(';').to_owned()));
         }
@@ -214,6 +214,22 @@ fn refuse_fixed_options(settings: &[Setting]) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Refuses metrics on the port of the control API. Both usually have the port 9404.
+pub(crate) fn check_metrics_ports(
+    configs: &BTreeMap<NodeId, BrokerConfig>,
+    control: &HttpAddress,
+) -> Result<(), String> {
+    let port = control.port;
+    let has_port = |config: &BrokerConfig| config.http.as_ref().is_some_and(|it| it.port == port);
+    match configs.iter().find(|(_, it)| port != 0 && has_port(it)) {
+        Some((id, _)) => Err(format!(
+            "node {id} would serve metrics on the port {port} of the control API: change --http or \
+             --metrics (http.address)"
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Each broker serves its metrics on the port after that of the previous one.

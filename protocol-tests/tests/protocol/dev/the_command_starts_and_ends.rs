@@ -101,6 +101,17 @@ fn ports_follow_the_first_and_options_reach_every_node() {
 }
 
 #[test]
+fn options_that_cannot_work_are_refused_with_the_cause() {
+    skip_unless_barnabas!();
+    let first = free_ports(2);
+    let [metrics, http] = [first, first + 1].map(|port| format!("127.0.0.1:{port}"));
+    let log = refused(2, &["--metrics", &metrics, "--http", &http]);
+    assert!(log.contains("node 2 would serve metrics"), "{log}");
+    let class = "authorizer.class.name=kafka.security.authorizer.AclAuthorizer";
+    assert!(refused(1, &["--override", class]).contains("needs ZooKeeper"));
+}
+
+#[test]
 fn advertised_addresses_change_at_run_time_and_do_not_affect_replication() {
     skip_unless_barnabas!();
     let dev = DevCluster::start(2);
