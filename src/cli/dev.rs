@@ -70,8 +70,9 @@ pub(super) async fn run(mut args: DevArgs) -> Result<(), String> {
         () = signals.received() => Ok(()),
         failed = serve(&args, control, &cluster) => failed,
     };
+    let emptied = write_address_file(&args, "");
     cluster.close().await;
-    result.and_then(|()| write_address_file(&args, ""))
+    result.and(emptied)
 }
 
 /// The file is written in place, since it may be a device or a mount.
