@@ -1,9 +1,10 @@
 //! Refuses the requests that a web page can cause. The loopback interface does not keep these out,
 //! since the browser runs on the same machine.
 //!
-//! A browser names a page in `Origin`, except in requests that only read. A page can read responses only
-//! from its own host, whose name it may point at this machine (DNS rebinding). So `Host` must be
-//! something that no owner of a public domain controls.
+//! A browser names a page in `Origin`, except in requests that only read. It marks these with
+//! `Sec-Fetch-Site`, but only for HTTPS and loopback. A page can read responses only from its own host,
+//! whose name it may point at this machine (DNS rebinding). So `Host` must be something that no owner
+//! of a public domain controls.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
@@ -54,10 +55,19 @@ fn check(request: &Request, names: &[String]) -> Result<(), ApiError> {
         let message = "the request has the header Origin, and web pages may not use this API";
         return forbidden("forbidden_origin", message);
     }
+    // The value "none" stands for an address that the user has typed.
+    let mut sites = request.headers().get_all("sec-fetch-site").iter();
+    if sites.any(|site| site != "none") {
+        let message = "the header Sec-Fetch-Site shows a web page, which may not use this API";
+        return forbidden("forbidden_origin", message);
+    }
     let mut hosts = request.headers().get_all(HOST).iter();
     let host = hosts.next().filter(|_| hosts.next().is_none());
+    // A target with a host replaces the header (RFC 9112, 3.2.2).
+    let target = request.uri().authority();
+    let has_allowed_target = target.is_none_or(|it| is_allowed(it.as_str(), names));
     match host.and_then(|it| it.to_str().ok()) {
-        Some(host) if is_allowed(host, names) => Ok(()),
+        Some(host) if is_allowed(host, names) && has_allowed_target => Ok(()),
         Some(_) | None => forbidden(
             "forbidden_host",
             "the header Host must have an IP address, a name without a dot, or a name of \

@@ -79,6 +79,18 @@ fn the_requests_of_web_pages_change_nothing() {
         let read = dev.send(format!("GET /test/nodes HTTP/1.1\r\n{host}\r\n\r\n").as_bytes());
         read.expect_error(403, "forbidden_host");
     }
+    let get =
+        |line: &str, header: &str| dev.send(format!("GET {line}\r\n{header}\r\n\r\n").as_bytes());
+    get("http://page.test/test/nodes HTTP/1.1", own).expect_error(403, "forbidden_host");
+    get("/test/nodes HTTP/1.0", "Accept: */*").expect_error(403, "forbidden_host");
+    let from_site = |site| {
+        get(
+            "/test/nodes HTTP/1.1",
+            &format!("{own}\r\nSec-Fetch-Site: {site}"),
+        )
+    };
+    from_site("cross-site").expect_error(403, "forbidden_origin");
+    from_site("none").expect_success();
     for (header, body) in [
         ("Content-Type: text/plain; application/json", "{}"),
         ("Content-Type: application/x-www-form-urlencoded", ""),
