@@ -52,6 +52,13 @@ impl<T: Serialize> IntoResponse for Json<T> {
     }
 }
 
+/// For routes without a body. Otherwise `DELETE /faults` with `{"id":1}` would delete all rules.
+pub(super) async fn refuse_fields(request: Request) -> Result<Request, ApiError> {
+    let (head, body) = request.into_parts();
+    parse::<Empty>(&read(body).await?)?;
+    Ok(Request::from_parts(head, Body::empty()))
+}
+
 fn is_json_type(value: &[u8]) -> bool {
     let essence = value.split(|byte| *byte == b';').next().unwrap_or_default();
     essence

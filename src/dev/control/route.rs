@@ -13,7 +13,6 @@ use crate::dev::cluster::Cluster;
 
 /// One method of one path, with its handler.
 pub(super) struct Route {
-    #[cfg_attr(not(test), expect(dead_code, reason = "a test compares it"))]
     pub(super) method: Method,
     /// The path after `/test`.
     pub(super) path: &'static str,

@@ -11,6 +11,7 @@ use axum::http::{Method, StatusCode};
 use axum::middleware::{from_fn_with_state, map_request};
 
 use super::error::ApiError;
+use super::json::refuse_fields;
 use super::route::Route;
 use super::{clock, faults, guard, leaders, nodes, requests, reset, wait};
 use crate::config::listeners::HttpAddress;
@@ -73,6 +74,10 @@ impl ControlServer {
             let handler = match route.has_query {
                 true => route.handler,
                 false => route.handler.route_layer(map_request(refuse_query)),
+            };
+            let handler = match route.method == Method::POST {
+                true => handler,
+                false => handler.route_layer(map_request(refuse_fields)),
             };
             router = router.route(&format!("{PREFIX}{}", route.path), handler);
         }

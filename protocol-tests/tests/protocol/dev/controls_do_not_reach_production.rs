@@ -132,6 +132,10 @@ fn wrong_huge_and_deep_requests_are_refused() {
         let message = reply.expect_error(400, "invalid_request");
         assert!(message.contains(cause), "{message}");
     }
+    for (method, path) in [("DELETE", "/faults"), ("GET", "/requests")] {
+        let reply = dev.call(method, path, r#"{"id":1}"#);
+        assert!(reply.expect_error(400, "invalid_request").contains("`id`"));
+    }
     for path in ["/nodes/0/stop", "/nodes/2/start", "/nodes/%ff/stop", "/x"] {
         dev.call("POST", path, "{}").expect_error(404, "not_found");
     }
