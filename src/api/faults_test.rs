@@ -297,3 +297,16 @@ async fn rebootstrap_required_needs_the_version_with_a_place_for_it() {
     let response = story.broker.send_version(&request, 13).await;
     assert_eq!(response.error_code, RebootstrapRequired.code());
 }
+
+#[tokio::test]
+#[rustfmt::skip]
+async fn a_repeated_topic_has_its_partitions_once() {
+    let story = Story::new().await;
+    let topic = new!(metadata_request::MetadataRequestTopic { name: Some(text("t").into()) });
+    story.broker.send_version(&new!(MetadataRequest { topics: Some(vec![topic; 3]) }), 12).await;
+    assert_eq!(story.entry().unwrap().request.parts.len(), 1);
+    story.controls.clear();
+    let topic = new!(describe_topic_partitions_request::TopicRequest { name: text("t").into() });
+    story.broker.send_version(&new!(DescribeTopicPartitionsRequest { topics: vec![topic; 3] }), 0).await;
+    assert_eq!(story.entry().unwrap().request.parts.len(), 1);
+}

@@ -14,7 +14,7 @@ pub(in crate::api) trait Injectable:
 {
     const PARTS: PartKinds = &[];
 
-    /// Calls `keep` with each part. A request that lists its parts removes those that are not kept.
+    /// Calls `keep` with each part. A request that is divided removes those that are not kept.
     fn retain_parts(&mut self, _ctx: &RequestContext, _keep: Keep<'_>) {}
 
     /// Whether the response has a place for an error. That of an empty list often has none.

@@ -1,6 +1,8 @@
 //! Errors in Metadata and DescribeTopicPartitions. A request for all topics has all of them as its
 //! parts, and a response keeps its brokers, without which a client could not recover.
 
+use std::collections::HashSet;
+
 use kafka_protocol::messages::{
     BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, MetadataRequest,
     MetadataResponse,
@@ -42,12 +44,14 @@ impl Injectable for MetadataRequest {
     const PARTS: PartKinds = &[&[Topic, Partition]];
 
     fn retain_parts(&mut self, ctx: &RequestContext, keep: Keep<'_>) {
-        match &mut self.topics {
-            Some(topics) if !topics.is_empty() || ctx.version > 0 => topics.retain(|topic| {
-                let name = topic.name.as_ref().map_or("", |name| name.as_str());
-                let part = topic_part(ctx, &Part::default(), topic.topic_id, name);
-                visit_topic(ctx, part, keep)
-            }),
+        match &self.topics {
+            Some(topics) if !topics.is_empty() || ctx.version > 0 => {
+                let topics = topics.iter().map(|topic| {
+                    let name = topic.name.as_ref().map_or("", |name| name.as_str());
+                    topic_part(ctx, &Part::default(), topic.topic_id, name)
+                });
+                visit_topics(ctx, topics, keep);
+            }
             Some(_) | None => visit_all_topics(ctx, keep),
         }
     }
@@ -96,8 +100,8 @@ impl Injectable for DescribeTopicPartitionsRequest {
         if self.topics.is_empty() {
             visit_all_topics(ctx, keep);
         }
-        self.topics
-            .retain(|topic| visit_topic(ctx, Part::of_topic(&topic.name), keep));
+        let topics = self.topics.iter().map(|it| Part::of_topic(&it.name));
+        visit_topics(ctx, topics, keep);
     }
 
     fn can_fail(&self, _: &RequestContext, parts: &[Part], _: ErrorCode) -> bool {
@@ -114,22 +118,24 @@ impl Injectable for DescribeTopicPartitionsRequest {
 }
 
 fn visit_all_topics(ctx: &RequestContext, keep: Keep<'_>) {
-    for topic in ctx.image().topics.sorted() {
-        visit_topic(ctx, Part::of_topic(&topic.name), keep);
-    }
+    let topics = ctx.image().topics.sorted().into_iter();
+    visit_topics(ctx, topics.map(|topic| Part::of_topic(&topic.name)), keep);
 }
 
-/// Visits the partitions of a topic, or the topic if it is missing. Returns whether any is kept.
-fn visit_topic(ctx: &RequestContext, part: Part, keep: Keep<'_>) -> bool {
-    let name = part.topic.as_deref();
-    let Some(topic) = name.and_then(|name| ctx.image().topics.topic_by_name(name)) else {
-        return keep(part);
-    };
-    let mut is_kept = false;
-    for (index, _) in topic.partitions.iter() {
-        is_kept |= keep(part.with_partition(*index));
+/// Visits the partitions of each topic, or the topic if it is missing. A repeated name is skipped,
+/// since a few bytes would cost the memory of all its partitions.
+fn visit_topics(ctx: &RequestContext, topics: impl Iterator<Item = Part>, keep: Keep<'_>) {
+    let mut visited = HashSet::new();
+    for part in topics.filter(|part| visited.insert(part.topic.clone())) {
+        let name = part.topic.as_deref();
+        let Some(topic) = name.and_then(|name| ctx.image().topics.topic_by_name(name)) else {
+            keep(part);
+            continue;
+        };
+        for (index, _) in topic.partitions.iter() {
+            keep(part.with_partition(*index));
+        }
     }
-    is_kept
 }
 
 fn means_no_leader(code: ErrorCode) -> bool {
