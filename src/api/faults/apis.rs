@@ -130,7 +130,7 @@ macro_rules! by_partition {
                     merge_topics(
                         &mut served.topics,
                         refused.topics,
-                        |one, other| one.$name == other.$name,
+                        |topic| topic.$name.clone(),
                         |topic| &mut topic.partitions,
                     )
                 })
@@ -167,7 +167,7 @@ impl Injectable for ProduceRequest {
             merge_topics(
                 &mut served.0.responses,
                 refused.0.responses,
-                |one, other| (&one.name, one.topic_id) == (&other.name, other.topic_id),
+                |topic| (topic.name.clone(), topic.topic_id),
                 |topic| &mut topic.partition_responses,
             )
         })
@@ -195,7 +195,7 @@ impl Injectable for AddPartitionsToTxnRequest {
             merge_topics(
                 &mut response.results_by_topic_v3_and_below,
                 rest.results_by_topic_v3_and_below,
-                |one, other| one.name == other.name,
+                |topic| topic.name.clone(),
                 |topic| &mut topic.results_by_partition,
             );
         }
@@ -260,7 +260,7 @@ impl Injectable for AlterReplicaLogDirsRequest {
             merge_topics(
                 &mut served.results,
                 refused.results,
-                |one, other| one.topic_name == other.topic_name,
+                |topic| topic.topic_name.clone(),
                 |topic| &mut topic.partitions,
             )
         })
@@ -287,7 +287,7 @@ impl Injectable for ElectLeadersRequest {
             merge_topics(
                 &mut served.replica_election_results,
                 refused.replica_election_results,
-                |one, other| one.topic == other.topic,
+                |topic| topic.topic.clone(),
                 |topic| &mut topic.partition_result,
             )
         });
@@ -316,7 +316,7 @@ impl Injectable for AlterPartitionReassignmentsRequest {
             merge_topics(
                 &mut served.responses,
                 refused.responses,
-                |one, other| one.name == other.name,
+                |topic| topic.name.clone(),
                 |topic| &mut topic.partitions,
             )
         });

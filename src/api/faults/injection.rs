@@ -1,6 +1,9 @@
 //! How an error enters the response of an API: which parts of a request fail, and what remains to
 //! be executed.
 
+use std::collections::HashMap;
+use std::hash::Hash;
+
 use super::selection::{Match, Part, PartKinds};
 use crate::api::context::RequestContext;
 use crate::api::response_errors::ResponseErrors;
@@ -137,14 +140,16 @@ pub(super) fn retain_partitions<P>(
 }
 
 /// Adds the topics of a refusal to those of a response. Clients keep only one entry of a topic.
-pub(super) fn merge_topics<T, P>(
+pub(super) fn merge_topics<T, K: Hash + Eq, P>(
     served: &mut Vec<T>,
     refused: Vec<T>,
-    is_same: fn(&T, &T) -> bool,
+    key: fn(&T) -> K,
     partitions: fn(&mut T) -> &mut Vec<P>,
 ) {
+    let mut places: HashMap<K, usize> = served.iter().map(key).zip(0..).collect();
     for mut topic in refused {
-        match served.iter_mut().find(|it| is_same(it, &topic)) {
+        let place = *places.entry(key(&topic)).or_insert(served.len());
+        match served.get_mut(place) {
             Some(same) => partitions(same).append(partitions(&mut topic)),
             None => served.push(topic),
         }
@@ -160,5 +165,21 @@ pub(super) fn topic_part(ctx: &RequestContext, above: &Part, id: uuid::Uuid, nam
     Part {
         topic: topic.map(|topic| topic.name.clone()),
         ..above.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_topics_are_merged_without_comparing_each_pair() {
+        let topics = |names: std::ops::Range<u32>| Vec::from_iter(names.map(|it| (it, vec![it])));
+        let mut served = topics(0..100_000);
+        let refused = [topics(99_999..200_000), topics(199_999..200_000)].concat();
+        merge_topics(&mut served, refused, |it| it.0, |it| &mut it.1);
+        assert_eq!(served.len(), 200_000);
+        let merged = served.iter().filter(|it| it.1.len() == 2);
+        assert_eq!(Vec::from_iter(merged.map(|it| it.0)), [99_999, 199_999]);
     }
 }

@@ -1,6 +1,8 @@
 //! Errors in OffsetFetch and OffsetDelete, whose responses have a place for the group and one for
 //! each partition.
 
+use std::collections::HashMap;
+
 use kafka_protocol::messages::offset_delete_response::{
     OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
@@ -74,14 +76,14 @@ impl Injectable for OffsetFetchRequest {
                 }
                 return;
             }
-            for refused in refused.groups {
-                let group = Part::of_group(&refused.group_id);
-                for served in &mut served.groups {
-                    if served.group_id == refused.group_id
-                        && !fail_partitions!(group, served.topics)
-                    {
-                        *served = refused.clone();
-                    }
+            let refused = refused.groups.iter().map(|it| (&it.group_id, it));
+            let refused: HashMap<_, _> = refused.collect();
+            for served in &mut served.groups {
+                let group = Part::of_group(&served.group_id);
+                if let Some(&refused) = refused.get(&served.group_id)
+                    && !fail_partitions!(group, served.topics)
+                {
+                    *served = refused.clone();
                 }
             }
         };
@@ -126,7 +128,7 @@ impl Injectable for OffsetDeleteRequest {
             merge_topics(
                 &mut served.topics,
                 refused,
-                |one, other| one.name == other.name,
+                |topic| topic.name.clone(),
                 |topic| &mut topic.partitions,
             )
         };
