@@ -21,9 +21,7 @@ use crate::base::TopicId;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::fetch::FetchResponseFrame;
 
-const SESSIONS_SINCE: i16 = 7;
-
-/// The errors that Kafka sends for a whole response.
+/// The errors that Kafka sends for a whole response, and only to a request that continues a session.
 const SESSION_ERRORS: [ErrorCode; 3] = [
     ErrorCode::FetchSessionIdNotFound,
     ErrorCode::InvalidFetchSessionEpoch,
@@ -43,8 +41,8 @@ impl Injectable for FetchRequest {
         });
     }
 
-    fn can_fail(&self, ctx: &RequestContext, parts: &[Part], code: ErrorCode) -> bool {
-        can_fail(ctx, parts, code)
+    fn can_fail(&self, _: &RequestContext, parts: &[Part], code: ErrorCode) -> bool {
+        can_fail(is_incremental(self), parts, code)
     }
 
     fn inject(mut self, ctx: &RequestContext, failure: &Failure) -> Injection<Self> {
@@ -60,9 +58,14 @@ impl Injectable for FetchRequest {
     }
 }
 
-pub(super) fn can_fail(ctx: &RequestContext, parts: &[Part], code: ErrorCode) -> bool {
+/// Whether a request continues a session.
+pub(super) fn is_incremental(request: &FetchRequest) -> bool {
+    request.session_epoch > 0
+}
+
+pub(super) fn can_fail(is_incremental: bool, parts: &[Part], code: ErrorCode) -> bool {
     match SESSION_ERRORS.contains(&code) {
-        true => ctx.version >= SESSIONS_SINCE,
+        true => is_incremental,
         false => !parts.is_empty(),
     }
 }

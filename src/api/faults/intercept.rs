@@ -85,14 +85,14 @@ impl Interception {
         self.hit = (self.entry).take_hit(&self.outline, &mut self.seen, &can_fail);
         self.begin_effects().await?;
         let expects_response = request.expects_response();
-        let session_epoch = request.as_fetch().map(|fetch| fetch.session_epoch);
+        let is_incremental_fetch = request.as_fetch().map(fetch::is_incremental);
         let failure = self.failure();
         let reply = request.execute(self.ctx.clone(), failure.as_ref()).await;
         let disconnects = self.effects().disconnect.is_some();
         let mut response = match reply {
             Reply::Now(response) => response,
             Reply::Pending(response) | Reply::PendingInOrder(response)
-                if disconnects || session_epoch.is_some() =>
+                if disconnects || is_incremental_fetch.is_some() =>
             {
                 response.await
             }
@@ -110,8 +110,8 @@ impl Interception {
             }
             Reply::CloseConnection(cause) => return Err(cause),
         };
-        if let Some(epoch) = session_epoch {
-            self.finish_fetch(&mut response, epoch > 0).await?;
+        if let Some(is_incremental) = is_incremental_fetch {
+            self.finish_fetch(&mut response, is_incremental).await?;
         }
         if self.effects().disconnect.is_some() {
             self.entry.note_errors(&response);
@@ -158,8 +158,7 @@ impl Interception {
             return Ok(());
         };
         if self.hit.is_none() {
-            let (ctx, parts) = (&self.ctx, &self.outline.parts);
-            let can_fail = |code| fetch::can_fail(ctx, parts, code);
+            let can_fail = |code| fetch::can_fail(is_incremental, &self.outline.parts, code);
             self.hit = (self.entry).take_hit(&self.outline, &mut self.seen, &can_fail);
             self.begin_effects().await?;
             if let Some(failure) = self.failure() {

@@ -236,6 +236,7 @@ fn faults_reach_the_partitions_of_a_fetch_session_and_keep_the_session() {
 
         let rule = r#"{"match":{"api":"Fetch"},"error":"FETCH_SESSION_ID_NOT_FOUND"}"#;
         add(&cluster, rule);
+        assert_eq!(cluster.connect(1).call(version, &full).error_code, 0);
         assert_eq!(client.call(version, &next(0)).error_code, 70);
     }
 }
