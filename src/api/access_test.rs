@@ -32,6 +32,7 @@ use crate::metadata::image::features::GROUP_VERSION;
 use crate::metadata::image::quotas::quota_record;
 use crate::metadata::record::tests::decode_hex;
 use crate::metadata::record::{DelegationTokenRecord, FeatureLevelRecord, Record};
+use crate::net::registry::Connections;
 use crate::net::{EncodedReply, Service};
 use crate::os::clock;
 use crate::os::disk::{Disk, TempDir};
@@ -111,7 +112,8 @@ impl TestBroker {
     /// Starts a broker without ACLs that injects faults.
     pub(super) async fn controlled(controls: Arc<RequestControls>) -> Self {
         let mut broker = Self::with(None, Vec::new()).await;
-        broker.dispatcher = ApiDispatcher::for_controlled_broker(&broker.services, controls);
+        broker.dispatcher =
+            ApiDispatcher::for_controlled_broker(&broker.services, controls, Connections::new());
         broker
     }
 

@@ -12,7 +12,7 @@ use super::controller::{ControllerContext, ControllerServices, RequestOrigin};
 use super::data::simple_fetch::fetch_immediately;
 use super::data::simple_produce::produce_immediately;
 use super::definition::{API_VERSIONS_KEY, Api, Handler, METADATA_KEY, find_api};
-use super::faults::{self, RequestControls};
+use super::faults::{self, BrokerControls};
 use super::serve::{EncodeResponse, ReceivedRequest, ReplyFuture, RequestFacts};
 use super::text::to_str_bytes;
 use super::throttle::ClientThrottle;
@@ -43,7 +43,7 @@ pub(super) fn call_broker(
 /// Like [`call_broker`], with injected faults and a journal for the requests of clients.
 pub(super) fn call_controlled_broker(
     apis: &[Api],
-    (handles, controls): (&BrokerHandles, &Arc<RequestControls>),
+    (handles, controls): (&BrokerHandles, &Arc<BrokerControls>),
     session: &Arc<Session>,
     frame: Bytes,
 ) -> ReplyFuture {

@@ -11,12 +11,13 @@ use super::definition::find_api;
 use super::dispatch::{
     call_broker, call_broker_immediately, call_controlled_broker, call_controller,
 };
-use super::faults::RequestControls;
 use super::faults::selection::ApiCatalog;
+use super::faults::{BrokerControls, RequestControls};
 use super::serve::{self, ReplyFuture};
 use super::table::APIS;
 use super::workers::BrokerHandles;
 use crate::client::LocalController;
+use crate::net::registry::Connections;
 use crate::net::{Received, Replies, Service};
 use crate::protocol::chunk::Chunks;
 use crate::protocol::error::Refusal;
@@ -29,7 +30,7 @@ use crate::security::session::{ListenerKind, Session};
 pub(crate) enum ApiDispatcher {
     Broker(BrokerHandles),
     /// A broker of `barnabas dev`, with injected faults and a journal.
-    ControlledBroker(BrokerHandles, Arc<RequestControls>),
+    ControlledBroker(BrokerHandles, Arc<BrokerControls>),
     Controller(Arc<ControllerServices>),
 }
 
@@ -40,8 +41,13 @@ impl ApiDispatcher {
 
     pub(crate) fn for_controlled_broker(
         broker: &Arc<BrokerServices>,
-        controls: Arc<RequestControls>,
+        requests: Arc<RequestControls>,
+        connections: Arc<Connections>,
     ) -> Self {
+        let controls = Arc::new(BrokerControls {
+            requests,
+            connections,
+        });
         Self::ControlledBroker(BrokerHandles::new(broker), controls)
     }
 

@@ -124,6 +124,15 @@ impl Connections {
         state.count_by_listener.get(listener).copied().unwrap_or(0)
     }
 
+    /// Whether the client at this address has closed its connection, whose task may not be reading.
+    /// Searches all connections.
+    pub(crate) fn has_client_left(&self, listener: &str, peer: SocketAddr) -> bool {
+        let state = self.state.lock();
+        let mut own =
+            (state.by_id.values()).filter(|it| it.peer == peer && *it.listener == *listener);
+        own.any(|it| it.stream.is_closed_by_peer())
+    }
+
     /// Returns a future that completes when a connection is closed after this call.
     pub(super) fn connection_closed(&self) -> Notified<'_> {
         self.connection_closed.notified()

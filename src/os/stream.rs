@@ -1,12 +1,14 @@
 //! A connected TCP socket, which tests can replace with a simulated one.
 
 use std::io::{self, IoSlice};
+use std::mem::MaybeUninit;
 use std::net::{Shutdown, SocketAddr};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use futures_util::FutureExt;
 use socket2::SockRef;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 
 #[cfg(test)]
 use super::sim;
@@ -103,6 +105,23 @@ impl TcpStream {
             Self::Real(stream) => SockRef::from(stream).send(bytes),
             #[cfg(test)]
             Self::Simulated(stream) => stream.try_send(&[IoSlice::new(bytes)]),
+        }
+    }
+
+    /// Whether the other end has closed its sending half or reset the connection. Reads nothing.
+    pub(crate) fn is_closed_by_peer(&self) -> bool {
+        match self {
+            Self::Real(stream) => match SockRef::from(stream).peek(&mut [MaybeUninit::uninit()]) {
+                Ok(0) => true,
+                // Unread bytes may precede the end, such as the last alert of TLS.
+                Ok(_) => matches!(
+                    stream.ready(Interest::READABLE).now_or_never(),
+                    Some(Ok(ready)) if ready.is_read_closed()
+                ),
+                Err(error) => error.kind() != io::ErrorKind::WouldBlock,
+            },
+            #[cfg(test)]
+            Self::Simulated(_) => false,
         }
     }
 

@@ -165,7 +165,11 @@ impl Broker {
         };
         let services = Arc::new(services);
         let dispatcher = match &node.dev {
-            Some(dev) => ApiDispatcher::for_controlled_broker(&services, dev.requests.clone()),
+            Some(dev) => ApiDispatcher::for_controlled_broker(
+                &services,
+                dev.requests.clone(),
+                listeners.connections.clone(),
+            ),
             None => ApiDispatcher::for_broker(&services),
         };
         listeners.serve(dispatcher, node, &listener_tasks);

@@ -73,8 +73,11 @@ impl BoundListeners {
             let listener = Listener::new(&bound.endpoint.listener, self.kind, socket);
             open.push((listener, bound.address, bound.endpoint));
         }
-        let kind = self.kind;
-        Ok(OpenListeners { kind, open })
+        Ok(OpenListeners {
+            kind: self.kind,
+            open,
+            connections: Connections::new(),
+        })
     }
 }
 
@@ -82,6 +85,7 @@ impl BoundListeners {
 pub(super) struct OpenListeners {
     kind: ListenerKind,
     open: Vec<(Listener, SocketAddr, Address)>,
+    pub(super) connections: Arc<Connections>,
 }
 
 impl OpenListeners {
@@ -90,7 +94,7 @@ impl OpenListeners {
         let config = node.options.startup_config();
         let among_others = self.open.len() > 1 && self.kind == ListenerKind::Broker;
         let group = ListenerGroup {
-            connections: Connections::new(),
+            connections: self.connections,
             address_rates: Arc::default(),
             budget: RequestBudget::new(config.queued_max_request_bytes, config.queued_max_requests),
             workers: node.workers.clone(),

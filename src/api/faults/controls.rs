@@ -1,8 +1,11 @@
 //! The rules and the journal that all nodes of a process share.
 
+use std::sync::Arc;
+
 use super::journal::Journal;
 use super::selection::ApiCatalog;
 use super::table::FaultTable;
+use crate::net::registry::Connections;
 
 pub(crate) struct RequestControls {
     pub(crate) faults: FaultTable,
@@ -22,4 +25,10 @@ impl RequestControls {
         self.faults.clear();
         self.journal.clear();
     }
+}
+
+/// What one broker needs to intercept the requests of its clients.
+pub(crate) struct BrokerControls {
+    pub(in crate::api) requests: Arc<RequestControls>,
+    pub(in crate::api) connections: Arc<Connections>,
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 
 use super::any_api::{AnyRequest, AnyResponse, ClientApi};
-use super::controls::RequestControls;
+use super::controls::BrokerControls;
 use super::fetch;
 use super::injection::Failure;
 use super::journal::Outcome;
@@ -30,7 +30,7 @@ use crate::protocol::error::ErrorCode;
 
 /// Passes a request to `exempt` if it is malformed or fetches for a follower.
 pub(in crate::api) fn intercept(
-    controls: &Arc<RequestControls>,
+    controls: &Arc<BrokerControls>,
     api: ClientApi,
     ctx: RequestContext,
     call: ReceivedRequest,
@@ -51,7 +51,7 @@ pub(in crate::api) fn intercept(
     let interception = Interception {
         entry: OpenEntry {
             controls: controls.clone(),
-            sequence: controls.journal.add(&outline, clock::wall_ms()),
+            sequence: controls.requests.journal.add(&outline, clock::wall_ms()),
             outcome: Outcome::Disconnected,
             errors: Vec::new(),
         },
@@ -157,7 +157,7 @@ impl Interception {
         let Some(frame) = response.as_fetch() else {
             return Ok(());
         };
-        if self.hit.is_none() {
+        if self.hit.is_none() && self.meets_newer_rules() {
             let can_fail = |code| fetch::can_fail(is_incremental, &self.outline.parts, code);
             self.hit = (self.entry).take_hit(&self.outline, &mut self.seen, &can_fail);
             self.begin_effects().await?;
@@ -170,6 +170,15 @@ impl Interception {
             fetch::hold_back(&self.ctx, frame, is_incremental);
         }
         Ok(())
+    }
+
+    /// The last fetch of a closed consumer must not use up a rule that is meant for the next one.
+    fn meets_newer_rules(&self) -> bool {
+        let (controls, session) = (&self.entry.controls, &self.ctx.session);
+        controls.requests.faults.has_rules_after(self.seen)
+            && !controls
+                .connections
+                .has_client_left(&session.listener, session.peer)
     }
 
     fn respond(mut self, mut response: AnyResponse) -> AnyResponse {
@@ -203,7 +212,7 @@ impl Interception {
 /// The entry of a request in the journal. It gets its outcome when dropped, which precedes the
 /// response and also happens if the connection ends first.
 struct OpenEntry {
-    controls: Arc<RequestControls>,
+    controls: Arc<BrokerControls>,
     sequence: u64,
     outcome: Outcome,
     errors: Vec<ErrorCode>,
@@ -216,8 +225,12 @@ impl OpenEntry {
         seen: &mut FaultId,
         can_fail: &dyn Fn(ErrorCode) -> bool,
     ) -> Option<Hit> {
-        let hit = self.controls.faults.take_hit(request, seen, can_fail)?;
-        let journal = &self.controls.journal;
+        let hit = self
+            .controls
+            .requests
+            .faults
+            .take_hit(request, seen, can_fail)?;
+        let journal = &self.controls.requests.journal;
         journal.update(self.sequence, |entry| entry.fault = Some(hit.id));
         Some(hit)
     }
@@ -232,9 +245,12 @@ impl OpenEntry {
 
 impl Drop for OpenEntry {
     fn drop(&mut self) {
-        self.controls.journal.update(self.sequence, |entry| {
-            entry.outcome = self.outcome;
-            entry.errors = std::mem::take(&mut self.errors);
-        });
+        self.controls
+            .requests
+            .journal
+            .update(self.sequence, |entry| {
+                entry.outcome = self.outcome;
+                entry.errors = std::mem::take(&mut self.errors);
+            });
     }
 }

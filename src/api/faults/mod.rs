@@ -25,6 +25,6 @@ pub(crate) mod selection;
 pub(crate) mod table;
 
 pub(super) use self::any_api::{ClientApi, decode};
-pub(crate) use self::controls::RequestControls;
+pub(crate) use self::controls::{BrokerControls, RequestControls};
 pub(super) use self::injection::Injectable;
 pub(super) use self::intercept::intercept;

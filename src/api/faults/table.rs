@@ -110,6 +110,10 @@ impl FaultTable {
         rules.iter().map(|(id, it)| it.status(*id)).collect()
     }
 
+    pub(super) fn has_rules_after(&self, seen: FaultId) -> bool {
+        self.state.lock().rules.range(seen + 1..).next().is_some()
+    }
+
     /// Counts a request for the rules after `seen`, and moves `seen` to the newest rule. Returns the
     /// oldest rule with effects that hits it; rules without effects count it in any case.
     ///

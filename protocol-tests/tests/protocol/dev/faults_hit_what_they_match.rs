@@ -242,6 +242,30 @@ fn faults_reach_the_partitions_of_a_fetch_session_and_keep_the_session() {
 }
 
 #[test]
+fn the_waiting_fetch_of_a_closed_consumer_leaves_a_new_rule_to_the_next_consumer() {
+    skip_unless_barnabas!();
+    let (cluster, mut client) = start();
+    let request = wire::fetch("orders", 0).with_max_wait_ms(i32::MAX);
+    let outcomes = || journal(&cluster, "api=Fetch", "outcome");
+    let observer = add(&cluster, r#"{"match":{"api":"Fetch"}}"#);
+    let mut closed = cluster.connect(1);
+    closed.send(&frame(12, 0, &request)).unwrap();
+    wait_until("the fetch", || cluster.get(&observer)["hits"] == 1);
+    drop(closed);
+    let rule = r#"{"match":{"api":"Fetch"},"count":1,"error":"KAFKA_STORAGE_ERROR"}"#;
+    add(&cluster, rule);
+    client.produce("orders", -1, &[b"first"]);
+    wait_until("the end of the fetch", || outcomes() != json!(["pending"]));
+
+    // A normal node would serve these requests in the read buffer.
+    let failed = client.call(12, &request);
+    assert_eq!(results(&failed), [(0, KAFKA_STORAGE_ERROR, false)]);
+    assert_eq!(results(&client.call(12, &request)), [(0, 0, true)]);
+    let faults = journal(&cluster, "api=Fetch", "fault");
+    assert_eq!(faults, json!([null, 2, null]));
+}
+
+#[test]
 fn traffic_between_nodes_is_exempt_and_a_rule_can_name_a_node() {
     skip_unless_barnabas!();
     let cluster = DevCluster::start(3);
