@@ -1,7 +1,10 @@
 //! Each kind of fault reaches Java's client, librdkafka and franz-go as what it is.
 
+use std::thread;
+
 use protocol_tests::dev::DevCluster;
 use protocol_tests::tools::{run_go_client, run_java_source, run_python_script};
+use protocol_tests::wait::wait_until;
 use protocol_tests::{Broker, skip_unless_barnabas, transactions};
 use serde_json::{Value, json};
 
@@ -58,7 +61,7 @@ fn franz_go_meets_each_fault() {
     check(|broker| run_go_client(broker, &["faults"]));
 }
 
-fn check(run_client: impl FnOnce(&Broker) -> String) {
+fn check(run_client: impl FnOnce(&Broker) -> String + Send) {
     let cluster = DevCluster::start(1);
     let mut client = cluster.connect(1);
     let written = ["retried", "lost", "unsent", "delayed", "throttled"];
@@ -69,7 +72,36 @@ fn check(run_client: impl FnOnce(&Broker) -> String) {
         cluster.post("/faults", rule);
     }
 
-    let output = run_client(&cluster.broker(1));
+    // These rules are younger, so they hold the retries. The test then sees the first attempts alone.
+    let [lost, unsent, commit] = [
+        json!({"api": "Produce", "topic": "lost"}),
+        json!({"api": "Produce", "topic": "unsent"}),
+        json!({"api": "EndTxn"}),
+    ]
+    .map(|selection| {
+        let rule = json!({"match": selection, "delay_ms": 600_000});
+        format!("/faults/{}", cluster.post("/faults", rule)["id"])
+    });
+    let broker = cluster.broker(1);
+    let output = thread::scope(|scope| {
+        let program = scope.spawn(move || run_client(&broker));
+        let wait_for_retry = |fault: &str| {
+            let is_held = || cluster.get(fault)["hits"] != 0;
+            wait_until("a retry", || is_held() || program.is_finished());
+        };
+        let stored = [(lost, "lost"), (unsent, "unsent")].map(|(fault, topic)| {
+            wait_for_retry(&fault);
+            let stored = client.end_offset(topic, 0);
+            cluster.delete(&fault);
+            stored
+        });
+        wait_for_retry(&commit);
+        transactions::wait_for_state(&mut client, "payments", "CompleteCommit");
+        cluster.delete(&commit);
+        let output = program.join().unwrap();
+        assert_eq!(stored, [1, 0], "the records before the retries");
+        output
+    });
     assert!(output.starts_with(EXPECTED), "{output}");
 
     for fault in cluster.delete("/faults")["faults"].as_array().unwrap() {
@@ -94,7 +126,6 @@ fn check(run_client: impl FnOnce(&Broker) -> String) {
         assert_eq!(client.end_offset(topic, 0), 1, "{topic}");
     }
     assert_eq!(client.end_offset("refused", 0), 0);
-    transactions::wait_for_state(&mut client, "payments", "CompleteCommit");
     assert_eq!(
         client.end_offset("committed", 0),
         2,

@@ -144,5 +144,11 @@ fn clients_can_be_made_to_log_in() {
     let login = "-X security.protocol=sasl_plaintext -X sasl.mechanism=PLAIN -X sasl.username=ann \
         -X sasl.password=secret -P -t t";
     let arguments: Vec<&str> = login.split(' ').collect();
+    let rule = r#"{"match":{"api":"Produce"},"count":1,"disconnect":"before"}"#;
+    dev.post("/faults", rule);
     protocol_tests::tools::kcat_with_input(&dev.broker(2), &arguments, b"x");
+    assert_eq!(dev.get("/faults/1")["hits"], 1);
+    let journal = dev.get("/requests").to_string();
+    let has_login = journal.contains("Sasl") || journal.contains("secret");
+    assert!(journal.contains("ApiVersions") && !has_login, "{journal}");
 }
