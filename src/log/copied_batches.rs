@@ -7,6 +7,7 @@ use bytes::Bytes;
 use super::fault::Fault;
 use super::log::{Log, LogAppendInfo, parse_marker};
 use crate::base::LeaderEpoch;
+use crate::os::clock_jumps;
 use crate::protocol::records::any_batch::{AnyBatch, AnyBatches};
 use crate::protocol::records::batch::{BadBatch, Batch, BatchHeader};
 
@@ -35,8 +36,9 @@ impl Log {
             let batch = batch.map_err(FollowerAppendError::Corrupt)?;
             let header = batch.header(self.log_end_offset());
             first_offset.get_or_insert(header.base_offset);
-            let written = self.write_plain_batches(&records[size..], now_ms)?;
-            if written > 0 {
+            if clock_jumps::total_ms() != 0 {
+                rolled |= self.roll_if_aged_before(&header, now_ms)?;
+            } else if let written @ 1.. = self.write_plain_batches(&records[size..], now_ms)? {
                 size += written;
                 continue;
             }

@@ -226,7 +226,7 @@ impl Log {
     /// time at which the next producer expires.
     pub(crate) fn expire_producers(&mut self, now_ms: i64) -> Option<i64> {
         let after_ms = self.config().producer_id_expiration_ms;
-        let ages = RecordAges::of(&self.partition);
+        let ages = RecordAges::of(&self.partition, &self.reader());
         let aged = |timestamp_ms: i64, offset| match offset {
             Some(offset) => ages.aged(timestamp_ms, offset),
             None => timestamp_ms.saturating_sub(clock_jumps::since_ms(timestamp_ms)),
@@ -273,8 +273,8 @@ impl Log {
         context: AppendContext,
     ) -> Result<LogAppendInfo, AppendError> {
         let batch = context.place(batch, self.log_end_offset());
-        record_ages::note_append(&self.partition, batch.header.base_offset);
         let header = batch.header;
+        record_ages::note_append(&self.partition, context.leader_epoch, header.base_offset);
         let reject = |reason| Rejection::with_log_start(reason, self.log_start_offset());
         let marker =
             parse_marker(&header, batch.records).ok_or_else(|| reject(RejectionReason::Header))?;

@@ -75,7 +75,7 @@ impl Log {
         for (head, batch) in heads.iter().zip(&placed) {
             pieces.extend([&head[..], batch.records]);
         }
-        record_ages::note_append(&self.partition, self.log_end_offset());
+        record_ages::note_append(&self.partition, context.leader_epoch, self.log_end_offset());
         (self.is_modified, self.active_state.had_appends) = (true, true);
         self.active_segment().write_at_end(&pieces)?;
         for batch in &placed {

@@ -320,6 +320,10 @@ impl LogReader {
         self.shared.epochs().latest()
     }
 
+    pub(super) fn epochs(&self) -> Arc<LeaderEpochs> {
+        self.shared.epochs()
+    }
+
     pub(crate) fn epoch_at(&self, offset: i64) -> Option<LeaderEpoch> {
         self.shared.epochs().epoch_at(offset)
     }

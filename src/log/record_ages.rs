@@ -1,92 +1,119 @@
 //! How much the jumps of the clock (`os::clock_jumps`) have added to the age of records.
 //!
 //! Clients choose the timestamps, so these do not show whether a record was stored before a jump.
-//! Its offset does: the leader notes where the records after each jump begin. All nodes of the process
-//! share these notes, which therefore outlast a restart and apply to a new replica.
+//! Its leader epoch and offset do: a leader notes where its records after each jump begin. All nodes of
+//! the process share these notes, which therefore outlast a restart and apply to a new replica. The
+//! epoch keeps a replaced leader, whose last appends are truncated, from changing the age of others.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::base::TopicPartition;
+use super::leader_epochs::LeaderEpochs;
+use super::read::LogReader;
+use crate::base::{LeaderEpoch, TopicPartition};
 use crate::os::clock_jumps;
 
 /// The partitions that were appended to after a jump.
-static PARTITIONS: Mutex<BTreeMap<TopicPartition, RecordAges>> = Mutex::new(BTreeMap::new());
+static PARTITIONS: Mutex<BTreeMap<TopicPartition, Runs>> = Mutex::new(BTreeMap::new());
 
-/// The added ages of the records of one partition.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct RecordAges {
+/// The added ages of the records that one log had at one moment.
+#[derive(Debug, Default)]
+pub(crate) struct RecordAges(Option<Snapshot>);
+
+#[derive(Debug)]
+struct Snapshot {
+    end_offset: i64,
+    epochs: Arc<LeaderEpochs>,
+    runs: Runs,
     /// The sum of all jumps.
     total_ms: i64,
-    /// Ordered by offset. Records before the first run are older than all jumps.
-    runs: Vec<Run>,
 }
 
-/// Records that were appended between the same two jumps.
+/// The runs of a partition, in the order of their appends. A record without a run is older than all
+/// jumps. A new topic of the same name needs no removal, because its own runs come later.
+#[derive(Clone, Debug, Default)]
+struct Runs(Vec<Run>);
+
+/// Records that one leader has appended between the same two jumps.
 #[derive(Clone, Copy, Debug)]
 struct Run {
+    epoch: LeaderEpoch,
     first_offset: i64,
     /// The sum of the jumps before these records.
-    total_ms: i64,
+    jumps_ms: i64,
 }
 
 impl RecordAges {
-    pub(crate) fn of(partition: &TopicPartition) -> Self {
-        let total_ms = clock_jumps::total_ms();
-        if total_ms == 0 {
-            return Self::default();
-        }
-        let runs = PARTITIONS.lock().get(partition).map(|it| it.runs.clone());
-        let runs = runs.unwrap_or_default();
-        Self { total_ms, runs }
+    pub(crate) fn of(partition: &TopicPartition, log: &LogReader) -> Self {
+        // In this order, each value covers all that the values before it contain.
+        Self((clock_jumps::total_ms() != 0).then(|| Snapshot {
+            end_offset: log.log_end_offset(),
+            epochs: log.epochs(),
+            runs: runs_of(partition),
+            total_ms: clock_jumps::total_ms(),
+        }))
     }
 
-    /// The sum of the jumps since the record at `offset` was appended.
-    pub(super) fn added_ms(&self, offset: i64) -> i64 {
-        let begun = self.runs.partition_point(|it| it.first_offset <= offset);
-        let before_ms = self.runs[..begun].last().map_or(0, |it| it.total_ms);
-        // A run may follow a jump that is not in `total_ms` yet.
-        (self.total_ms - before_ms).max(0)
-    }
-
-    /// Moves the timestamp of the record at `offset` back by its added age. A valid timestamp stays
-    /// valid.
+    /// Moves the timestamp of the record at `offset` back by the jumps since its append. A valid
+    /// timestamp stays valid.
     pub(super) fn aged(&self, timestamp_ms: i64, offset: i64) -> i64 {
-        let aged_ms = timestamp_ms.saturating_sub(self.added_ms(offset));
-        aged_ms.max(timestamp_ms.min(1))
+        let Some(known) = self.0.as_ref().filter(|it| offset < it.end_offset) else {
+            return timestamp_ms;
+        };
+        let epoch = known.epochs.epoch_at(offset);
+        let added_ms = known.total_ms - known.runs.jumps_before_ms(epoch, offset);
+        (timestamp_ms.saturating_sub(added_ms)).max(timestamp_ms.min(1))
+    }
+}
+
+impl Runs {
+    /// The epoch of a deleted record is unknown.
+    fn jumps_before_ms(&self, epoch: Option<LeaderEpoch>, offset: i64) -> i64 {
+        let fits = |it: &&Run| it.first_offset <= offset && epoch.is_none_or(|own| own == it.epoch);
+        self.0.iter().rfind(fits).map_or(0, |it| it.jumps_ms)
     }
 
-    fn add_append(&mut self, first_offset: i64) {
-        // The log was truncated, or belongs to a new topic of the same name.
-        let kept = self
-            .runs
-            .partition_point(|it| it.first_offset < first_offset);
-        self.runs.truncate(kept);
-        let total_ms = self.total_ms;
-        if self.runs.last().is_none_or(|it| it.total_ms != total_ms) {
-            self.runs.push(Run {
-                first_offset,
-                total_ms,
-            });
+    fn add(&mut self, run: Run) {
+        if self.jumps_before_ms(Some(run.epoch), run.first_offset) != run.jumps_ms {
+            self.0.push(run);
         }
     }
 }
 
-/// Notes that a leader is about to append at `offset`.
+fn runs_of(partition: &TopicPartition) -> Runs {
+    let partitions = PARTITIONS.lock();
+    partitions.get(partition).cloned().unwrap_or_default()
+}
+
+/// The sum of the jumps before a leader appended the record at `offset`.
+pub(super) fn jumps_before_ms(
+    partition: &TopicPartition,
+    epoch: Option<LeaderEpoch>,
+    offset: i64,
+) -> i64 {
+    let partitions = PARTITIONS.lock();
+    let runs = partitions.get(partition);
+    runs.map_or(0, |it| it.jumps_before_ms(epoch, offset))
+}
+
+/// Notes that the leader in `epoch` is about to append at `offset`.
 #[inline]
-pub(super) fn note_append(partition: &TopicPartition, offset: i64) {
+pub(super) fn note_append(partition: &TopicPartition, epoch: LeaderEpoch, offset: i64) {
     if clock_jumps::total_ms() != 0 {
-        note_append_after_jump(partition, offset);
+        note_append_after_jump(partition, epoch, offset);
     }
 }
 
 #[cold]
-fn note_append_after_jump(partition: &TopicPartition, offset: i64) {
+fn note_append_after_jump(partition: &TopicPartition, epoch: LeaderEpoch, first_offset: i64) {
     let mut partitions = PARTITIONS.lock();
-    let ages = partitions.entry(partition.clone()).or_default();
-    ages.total_ms = clock_jumps::total_ms();
-    ages.add_append(offset);
+    partitions.entry(partition.clone()).or_default().add(Run {
+        epoch,
+        first_offset,
+        jumps_ms: clock_jumps::total_ms(),
+    });
 }
 
 /// Removes the notes of all topics that `is_kept` does not accept.
@@ -98,27 +125,64 @@ pub(crate) fn retain_topics(is_kept: impl Fn(&str) -> bool) {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_record_ages_only_by_the_jumps_after_its_append() {
-        let mut ages = RecordAges::default();
-        for (jump_ms, offset) in [(1000, 5), (0, 6), (200, 8), (30, 8), (0, 9)] {
-            ages.total_ms += jump_ms;
-            ages.add_append(offset);
+    const NOW: i64 = 1_000_000;
+
+    /// Each append has a leader epoch, an offset and the sum of the jumps before it.
+    fn runs(appends: &[(i32, i64, i64)]) -> Runs {
+        let mut runs = Runs::default();
+        for (epoch, first_offset, jumps_ms) in appends.iter().copied() {
+            runs.add(Run {
+                epoch: LeaderEpoch(epoch),
+                first_offset,
+                jumps_ms,
+            });
         }
-        ages.total_ms += 4;
-        let added = [4, 5, 7, 8, 99].map(|offset| ages.added_ms(offset));
-        assert_eq!(added, [1234, 234, 234, 4, 4]);
-        assert_eq!(ages.runs.len(), 2);
-        assert_eq!([5000, 7, -1].map(|it| ages.aged(it, 5)), [4766, 1, -1]);
+        runs
+    }
+
+    /// The ages in a log that ends at 20, after jumps of 1000 ms in all.
+    fn ages(epochs: &[(i32, i64)], runs: Runs) -> RecordAges {
+        RecordAges(Some(Snapshot {
+            end_offset: 20,
+            epochs: Arc::new(LeaderEpochs::load(epochs.iter().copied())),
+            runs,
+            total_ms: 1000,
+        }))
+    }
+
+    fn added<const N: usize>(ages: &RecordAges, offsets: [i64; N]) -> [i64; N] {
+        offsets.map(|offset| NOW - ages.aged(NOW, offset))
     }
 
     #[test]
-    fn records_that_replace_others_are_new() {
-        let mut ages = RecordAges::default();
-        for offset in [5, 9, 3] {
-            ages.total_ms += 100;
-            ages.add_append(offset);
-        }
-        assert_eq!([2, 3, 6, 9].map(|it| ages.added_ms(it)), [300, 0, 0, 0]);
+    fn a_record_ages_only_by_the_jumps_after_its_append() {
+        let runs = runs(&[(0, 5, 100), (0, 6, 100), (0, 8, 300), (1, 9, 300)]);
+        assert_eq!(runs.0.len(), 3);
+        let ages = ages(&[(0, 0), (1, 9)], runs);
+        assert_eq!(added(&ages, [4, 5, 7, 8, 19]), [1000, 900, 900, 700, 700]);
+        assert_eq!([5000, 7, -1].map(|it| ages.aged(it, 5)), [4100, 1, -1]);
+    }
+
+    #[test]
+    fn a_record_after_the_snapshot_is_new() {
+        assert_eq!(added(&ages(&[(0, 0)], runs(&[])), [19, 20]), [1000, 0]);
+    }
+
+    #[test]
+    fn the_appends_of_a_replaced_leader_change_no_age() {
+        let ages = ages(&[(0, 0), (1, 5)], runs(&[(1, 9, 100), (0, 5, 1000)]));
+        assert_eq!(added(&ages, [4, 5, 9]), [1000, 1000, 900]);
+    }
+
+    #[test]
+    fn the_records_of_a_new_topic_with_the_same_name_are_new() {
+        let ages = ages(&[(0, 0)], runs(&[(0, 5, 100), (0, 9, 700), (0, 0, 700)]));
+        assert_eq!(added(&ages, [0, 6, 9]), [300; 3]);
+    }
+
+    #[test]
+    fn a_deleted_record_keeps_its_age() {
+        let ages = ages(&[(1, 15)], runs(&[(0, 5, 100), (1, 9, 300)]));
+        assert_eq!(added(&ages, [4, 5, 9]), [1000, 900, 700]);
     }
 }

@@ -255,7 +255,7 @@ impl Log {
             largest_timestamp_ms: i64::MAX,
         });
         let mut segments: Vec<SegmentStats> = stats.collect();
-        let (mut known, ages) = (0, RecordAges::of(&self.partition));
+        let (mut known, ages) = (0, RecordAges::of(&self.partition, &self.reader()));
         loop {
             let plan = plan_retention(&segments, limits, status);
             let oldest = plan.segments_to_delete.len();

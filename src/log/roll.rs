@@ -8,8 +8,10 @@ use super::config::LogConfig;
 use super::fault::{Fault, WithPath};
 use super::layout::{self, SegmentFile};
 use super::log::Log;
-use super::record_ages::RecordAges;
+use super::record_ages;
 use super::segment::Segment;
+use crate::base::LeaderEpoch;
+use crate::os::clock_jumps;
 use crate::protocol::records::batch::BatchHeader;
 
 /// The maximum size of a segment: an index entry stores positions as signed 32-bit integers.
@@ -72,14 +74,39 @@ impl Log {
 
     /// Closes the active segment if jumps of the clock have made it exceed `segment.ms`, and returns
     /// whether they have. The timestamp of the next batch would not show these jumps.
-    pub(crate) fn roll_if_aged(&mut self, ages: &RecordAges, now_ms: i64) -> Result<bool, Fault> {
-        let segment = Arc::clone(self.active_segment());
-        let added_ms = ages.added_ms(segment.base_offset);
-        if added_ms == 0 || segment.size() == 0 {
-            return Ok(false);
+    pub(crate) fn roll_if_aged(&mut self, now_ms: i64) -> Result<bool, Fault> {
+        match clock_jumps::total_ms() {
+            0 => Ok(false),
+            jumps_ms => self.roll_after_jumps(jumps_ms, now_ms, now_ms),
         }
-        let (config, aged_ms) = (self.config(), now_ms.saturating_add(added_ms));
-        let is_aged = self.exceeds_segment_ms(&segment, aged_ms, &config, aged_ms)?;
+    }
+
+    /// The same before a fetched batch, for a replica that has missed the jumps before it.
+    pub(super) fn roll_if_aged_before(
+        &mut self,
+        header: &BatchHeader,
+        now_ms: i64,
+    ) -> Result<bool, Fault> {
+        let epoch = Some(LeaderEpoch(header.partition_leader_epoch));
+        let jumps_ms = record_ages::jumps_before_ms(&self.partition, epoch, header.base_offset);
+        self.roll_after_jumps(jumps_ms, header.max_timestamp, now_ms)
+    }
+
+    /// `jumps_ms` is the sum of the jumps before `timestamp_ms`.
+    fn roll_after_jumps(
+        &mut self,
+        jumps_ms: i64,
+        timestamp_ms: i64,
+        now_ms: i64,
+    ) -> Result<bool, Fault> {
+        let segment = Arc::clone(self.active_segment());
+        let (first, config) = (segment.base_offset, self.config());
+        let epoch = self.epochs.epoch_at(first);
+        let added_ms = jumps_ms - record_ages::jumps_before_ms(&self.partition, epoch, first);
+        let later = |ms: i64| ms.saturating_add(added_ms);
+        let is_aged = added_ms > 0
+            && segment.size() > 0
+            && self.exceeds_segment_ms(&segment, later(timestamp_ms), &config, later(now_ms))?;
         if is_aged {
             self.roll(self.log_end_offset(), now_ms)?;
         }

@@ -54,7 +54,7 @@ impl Partition {
         let stable = self.offsets().end_offset(FetchIsolation::TxnCommitted);
         let dir = self.dir();
         let cleaned_to = dir.cleaned_to(&self.name);
-        let (now_ms, ages) = (clock::wall_ms(), RecordAges::of(&self.name));
+        let (now_ms, ages) = (clock::wall_ms(), RecordAges::of(&self.name, self.reader()));
         match self
             .reader()
             .cleanable_range(stable, cleaned_to, now_ms, &ages)

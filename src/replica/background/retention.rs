@@ -25,7 +25,7 @@ impl Partition {
             if self.is_removed() || self.is_offline() {
                 return None;
             }
-            let (now_ms, ages) = (clock::wall_ms(), RecordAges::of(&self.name));
+            let (now_ms, ages) = (clock::wall_ms(), RecordAges::of(&self.name, self.reader()));
             let verified = match self.reader().verify_segment_ages(now_ms, &ages) {
                 // If the segment was deleted or is corrupt, the largest timestamp in its index
                 // counts.
@@ -35,7 +35,7 @@ impl Partition {
             let high_watermark = self.high_watermark();
             let retained = verified.and_then(|()| {
                 self.with_log(|log| {
-                    if log.roll_if_aged(&ages, now_ms)? {
+                    if log.roll_if_aged(now_ms)? {
                         self.flush_in_background();
                     }
                     log.delete_old_segments(high_watermark, now_ms)

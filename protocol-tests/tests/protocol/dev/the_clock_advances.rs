@@ -9,6 +9,7 @@ use kafka_protocol::messages::{
     ListTransactionsRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 use kafka_protocol::records::Record;
+use protocol_tests::cluster::create_request_on;
 use protocol_tests::dev::DevCluster;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::tools::{read_with_kcat, start_python_script_at};
@@ -293,6 +294,42 @@ fn ages_outlast_failovers_restarts_and_moves() {
     advance(&dev, WEEK);
     dev.post("/nodes/1/stop", r#"{"mode":"crash"}"#);
     assert_eq!(dev.connect(2).start_offset("copied"), 1);
+}
+
+#[test]
+fn a_new_replica_gets_the_segments_of_its_leader() {
+    skip_unless_barnabas!();
+    let dev = DevCluster::start(2);
+    let mut first = dev.connect(1);
+    let request = create_request_on("t", &[&[1]], &[("segment.ms", "86400000")]);
+    assert_eq!(first.call(7, &request).topics[0].error_code, 0);
+    first.end_offset("t", 0);
+    first.produce("t", -1, &[b"older"]);
+    advance(&dev, 4 * DAY);
+    for value in [b"a", b"b"] {
+        first.produce("t", -1, &[value]);
+    }
+    dev.post("/leaders", r#"{"topic":"t","partition":0,"node":2}"#);
+    advance(&dev, 4 * DAY);
+    assert_eq!(dev.connect(2).start_offset("t"), 1);
+}
+
+#[test]
+fn the_last_append_of_a_frozen_leader_makes_no_record_younger() {
+    skip_unless_barnabas!();
+    let dev = DevCluster::start_with(2, &["--override", "broker.session.timeout.ms=600000"]);
+    dev.create_topic_on("t", &[1, 2]);
+    let mut former = dev.connect(1);
+    former.produce("t", -1, &[b"a"]);
+    dev.post("/nodes/1/stop", r#"{"mode":"freeze"}"#);
+    let late = wire::frame(9, 1, &wire::produce("t", 0, &[b"truncated"]));
+    former.send(&late).unwrap();
+    dev.post("/leaders", r#"{"topic":"t","partition":0,"node":2}"#);
+    dev.connect(2).produce("t", 1, &[b"b"]);
+    advance(&dev, 4 * DAY);
+    dev.post("/nodes/1/start", "{}");
+    advance(&dev, 3 * DAY);
+    assert_eq!(dev.connect(2).start_offset("t"), 2);
 }
 
 #[test]
