@@ -14,8 +14,8 @@ use tracing::error;
 use super::group::consumer::subscription::resolve_regexes;
 use super::group::records::{GroupRecord, KEY_STRING_BYTES_MAX};
 use super::group::requests::{
-    DeleteTopicOffsets, EndOffsetTransaction, Event, GroupSummary, Heartbeat, ListGroups,
-    StoreResolvedRegexes, SummarizeGroups, UnresolvedPatterns,
+    DeleteTopicOffsets, Event, GroupSummary, Heartbeat, ListGroups, StoreResolvedRegexes,
+    SummarizeGroups, UnresolvedPatterns,
 };
 use super::group::{Effect, GroupMachine, MetadataView, Settings};
 use super::hosted::Hosted;
@@ -88,12 +88,12 @@ impl GroupCoordinator {
         self.shards.send(group, request).await
     }
 
-    /// Writes the marker of a transaction to a partition of `__consumer_offsets`.
-    pub(super) async fn end_transaction(
+    /// Sends a request to the state machine of a partition of `__consumer_offsets`.
+    pub(crate) async fn send_to_partition<A: Request<GroupMachine>>(
         &self,
         partition: i32,
-        request: EndOffsetTransaction,
-    ) -> Result<(), ErrorCode> {
+        request: A,
+    ) -> Result<A::Response, ErrorCode> {
         self.shards.send_to_partition(partition, request).await
     }
 

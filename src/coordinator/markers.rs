@@ -177,7 +177,7 @@ impl MarkerWriter {
                 coordinator_epoch,
                 committed,
             };
-            let ended = Box::pin(self.groups.end_transaction(name.partition, end)).await;
+            let ended = Box::pin(self.groups.send_to_partition(name.partition, end)).await;
             let fenced = [
                 ErrorCode::InvalidProducerEpoch,
                 ErrorCode::TransactionCoordinatorFenced,

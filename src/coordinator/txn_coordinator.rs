@@ -18,8 +18,8 @@ use super::markers::MarkerWriter;
 use super::shards::{self, ShardOptions, Shards};
 use super::txn::records::{TxnRecord, TxnState, by_topic};
 use super::txn::requests::{
-    AbortTimedOut, AddMode, AddPartitions, AwaitCompletion, CountTransactions, ListTransactions,
-    ListedTransaction, RemoveExpiredIds, WriteMarkers,
+    AddMode, AddPartitions, AwaitCompletion, CountTransactions, ListTransactions,
+    ListedTransaction, WriteMarkers,
 };
 use super::txn::{TxnMachine, TxnSettings};
 use crate::base::{NodeId, TopicId};
@@ -144,10 +144,13 @@ impl TxnCoordinator {
         Ok(self.shards.send_to_all(&ListTransactions).await?.concat())
     }
 
-    /// Begins to abort the transactions that have timed out, and removes expired transactional ids.
-    pub(crate) async fn expire_now(&self) -> Result<(), ErrorCode> {
-        self.shards.send_to_all(&AbortTimedOut).await?;
-        self.shards.send_to_all(&RemoveExpiredIds).await.map(drop)
+    /// Sends a request to the state machine of a partition of `__transaction_state`.
+    pub(crate) async fn send_to_partition<A: Request<TxnMachine>>(
+        &self,
+        partition: i32,
+        request: A,
+    ) -> Result<A::Response, ErrorCode> {
+        self.shards.send_to_partition(partition, request).await
     }
 
     /// The number of transactional ids in each state, in all loaded partitions.

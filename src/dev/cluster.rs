@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
@@ -67,6 +68,8 @@ pub(crate) struct Cluster {
     pub(super) ports: Ports,
     pub(super) advertised: Arc<AdvertisedAddresses>,
     pub(super) requests: Arc<RequestControls>,
+    /// The part of the clock's jumps that the controller has applied to delegation tokens.
+    pub(super) tokens_aged_ms: AtomicI64,
     configs: BTreeMap<NodeId, BrokerConfig>,
     data: Arc<DataDir>,
     /// The last start of each node.
@@ -97,6 +100,7 @@ impl Cluster {
         Ok(Arc::new(Self {
             advertised: Arc::new(AdvertisedAddresses::new(CLIENT_LISTENER, addresses)),
             requests: new_request_controls(),
+            tokens_aged_ms: AtomicI64::new(0),
             ports,
             configs,
             data: Arc::new(data),
@@ -204,6 +208,7 @@ impl Cluster {
         self.crash_all().await;
         self.requests.clear();
         clock_jumps::clear();
+        self.tokens_aged_ms.store(0, Ordering::Relaxed);
         record_ages::retain_topics(|_| false);
         self.data.reset().await?;
         let started = self.start().await;
@@ -213,7 +218,7 @@ impl Cluster {
         started
     }
 
-    /// Starts or thaws a broker, and waits until it is in sync with the running leaders.
+    /// Starts or thaws a broker, and waits until the running replicas of its partitions are in sync.
     pub(super) async fn start_node(&self, id: NodeId) -> Result<(), Fault> {
         let controller = self.controller()?;
         if controller.id != id && !controller.is_running() {
@@ -339,9 +344,14 @@ fn is_alive(image: &MetadataImage, id: NodeId) -> bool {
     image.alive_brokers().any(|broker| broker.id == id)
 }
 
-/// Whether a broker is unfenced, and in the ISR of all its partitions that one of `leaders` leads.
-fn is_in_sync(image: &MetadataImage, id: NodeId, leaders: &[NodeId]) -> bool {
+/// Whether a broker is unfenced, and its partitions with a running leader have all running replicas in
+/// their ISR. A replica that a reassignment adds is left out, since a throttle may hold it back.
+fn is_in_sync(image: &MetadataImage, id: NodeId, running: &[NodeId]) -> bool {
     let partitions = image.topics.iter().flat_map(|it| it.partitions.values());
-    let mut followed = partitions.filter(|it| it.replicas.contains(&id));
-    is_alive(image, id) && followed.all(|it| it.isr.contains(&id) || !leaders.contains(&it.leader))
+    let mut own = partitions.filter(|it| it.replicas.contains(&id) && running.contains(&it.leader));
+    is_alive(image, id)
+        && own.all(|it| {
+            let mut replicas = it.replicas.iter().filter(|id| running.contains(id));
+            replicas.all(|id| it.isr.contains(id) || it.adding.contains(id))
+        })
 }

@@ -1,6 +1,7 @@
 //! Advances the clock, and runs at once the checks that the nodes would run periodically.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -8,14 +9,15 @@ use tokio::sync::oneshot;
 use tracing::warn;
 
 use super::cluster::Cluster;
-use super::node::DevNode;
 use super::pending::{Pending, retry};
+use super::settle::RunningBroker;
 use crate::api::context::BrokerServices;
 use crate::base::{FastMap, LeaderEpoch, TopicId};
 use crate::controller::requests::AgeTokens;
 use crate::coordinator::group::requests::ExpireOffsets;
+use crate::coordinator::txn::requests::{AbortTimedOut, RemoveExpiredIds};
 use crate::log::record_ages;
-use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
+use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic};
 use crate::os::{clock_jumps, tasks};
 
 /// The time for the steps before a jump, and again for those after it. It outlasts the session of a
@@ -28,10 +30,8 @@ type HighWatermarks = FastMap<(TopicId, i32), (i64, LeaderEpoch)>;
 impl Cluster {
     /// Makes everything that is stored older. After a failure, the clock is unchanged.
     pub(super) async fn advance_clock(&self, by_ms: i64) -> Result<(), Pending> {
-        self.wait_until_applied().await;
         retry(TIME_MAX, || self.prepare_jump()).await?;
         if by_ms > 0 {
-            self.send_to_controller(AgeTokens { by_ms }).await?;
             clock_jumps::add(by_ms).await;
         }
         // The metadata is read under the lock of the notes, so it has every topic that is in them.
@@ -42,77 +42,109 @@ impl Cluster {
         Ok(())
     }
 
-    /// Runs retention, compaction and all expiry on all running brokers.
+    /// Runs retention, compaction and all expiry on all running nodes.
     pub(super) async fn expire_all(&self) -> Result<(), Pending> {
-        let brokers = self.running_brokers();
-        retry(TIME_MAX, || self.expire_on(&brokers)).await?;
+        retry(TIME_MAX, || self.try_to_expire_all()).await
+    }
+
+    /// Follows a change of nodes or leaders: waits until the new leaders serve all committed records,
+    /// and does what a jump of the clock has left undone while a node was down or behind. After a
+    /// failure, the periodic checks remain.
+    pub(super) async fn catch_up(&self) {
+        let attempt = || async {
+            self.settle().await?;
+            match clock_jumps::total_ms() {
+                0 => Ok(()),
+                _ => self.try_to_expire_all().await,
+            }
+        };
+        if let Err(pending) = retry(TIME_MAX, attempt).await {
+            let cause = pending.reason;
+            warn!(cause, "a call returns before all its effects are visible");
+        }
+    }
+
+    /// Waits for the end of the session of a frozen node, if its successors would miss the jump.
+    async fn prepare_jump(&self) -> Result<(), Pending> {
+        if !self.controller()?.is_running() {
+            // The only node has no successor.
+            return Ok(());
+        }
+        let (image, running) = (self.image()?, self.running_ids());
+        for topic in image.topics.iter() {
+            for partition in topic.partitions.values().filter(|it| it.has_leader()) {
+                // A coordinator must commit what expires.
+                let followers = partition.isr.iter();
+                let followers = followers.filter(|_| is_internal_topic(&topic.name));
+                let mut needed = followers.chain([&partition.leader]);
+                if let Some(id) = needed.find(|id| !running.contains(id)) {
+                    return Err(Pending::new(format_args!(
+                        "node {id} does not run, but {} still depends on it",
+                        topic.name
+                    )));
+                }
+            }
+        }
+        self.wait_until_applied().await;
+        self.settle().await
+    }
+
+    async fn try_to_expire_all(&self) -> Result<(), Pending> {
+        self.age_tokens().await?;
+        // Retention comes first, because the marker of an abort would keep its segment.
+        self.clean_logs().await?;
+        self.on_each_broker(expire_transactions).await?;
+        // An open transaction keeps the offsets of its groups, and holds compaction back.
+        self.settle().await?;
+        self.on_each_broker(expire_offsets).await?;
+        self.clean_logs().await?;
         self.wait_until_applied().await;
         Ok(())
     }
 
-    /// The same on a broker that may have missed a jump. After a failure, its periodic checks remain.
-    pub(super) async fn catch_up_with_clock(&self, node: Arc<DevNode>) {
-        let (id, brokers) = (node.id.0, [node]);
-        if clock_jumps::total_ms() > 0
-            && let Err(pending) = retry(TIME_MAX, || self.expire_on(&brokers)).await
-        {
-            let cause = pending.reason;
-            warn!(
-                node = id,
-                cause, "a node has not applied all effects of the advanced clock"
-            );
+    async fn age_tokens(&self) -> Result<(), Pending> {
+        let total_ms = clock_jumps::total_ms();
+        let by_ms = total_ms - self.tokens_aged_ms.load(Ordering::Relaxed);
+        if by_ms > 0 && self.controller()?.is_running() {
+            self.send_to_controller(AgeTokens { by_ms }).await?;
+            self.tokens_aged_ms.store(total_ms, Ordering::Relaxed);
         }
+        Ok(())
     }
 
-    async fn prepare_jump(&self) -> Result<(), Pending> {
-        let (image, running) = (self.image()?, self.running_ids());
-        // The successor of a frozen coordinator would miss the jump.
-        let topics = [GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC].into_iter();
-        let topics = topics.filter_map(|name| image.topics.topic_by_name(name));
-        let mut partitions = topics.flat_map(|topic| topic.partitions.values());
-        if let Some(it) = partitions.find(|it| it.has_leader() && !running.contains(&it.leader)) {
-            let id = it.leader;
-            return Err(Pending::new(format_args!(
-                "node {id} is a coordinator, but does not run"
-            )));
-        }
-        self.settle().await
-    }
-
-    async fn expire_on(&self, brokers: &[Arc<DevNode>]) -> Result<(), Pending> {
-        // Retention comes first, because the marker of an abort would keep its segment.
-        self.clean_logs(brokers).await?;
-        for node in brokers {
-            let expired =
-                node.on_broker(|it| async move { Ok(it.transactions.expire_now().await?) });
-            expired.await?;
-        }
-        // An open transaction keeps the offsets of its groups, and holds compaction back.
-        self.settle().await?;
-        for node in brokers {
-            let expired = node.on_broker(|it| async move {
-                it.groups.send_to_all(&ExpireOffsets).await?;
-                Ok(())
-            });
-            expired.await?;
-        }
-        self.clean_logs(brokers).await
-    }
-
-    async fn clean_logs(&self, brokers: &[Arc<DevNode>]) -> Result<(), Pending> {
+    async fn clean_logs(&self) -> Result<(), Pending> {
+        let brokers = self.running_brokers();
         let mut committed = HighWatermarks::default();
-        for node in self.running_brokers() {
+        for node in &brokers {
             let led = node.on_broker(|broker| async move { Ok(high_watermarks(&broker)) });
             committed.extend(led.await?);
         }
         let committed = Arc::new(committed);
         let mut cleaned = Vec::new();
-        for node in brokers {
+        for node in &brokers {
             let committed = committed.clone();
             cleaned.push(node.on_broker(move |broker| clean_logs_of(broker, committed)));
         }
         try_join_all(cleaned).await.map(drop)
     }
+}
+
+/// Begins to abort the transactions that have timed out, and removes expired transactional ids.
+async fn expire_transactions(broker: RunningBroker) -> Result<(), Pending> {
+    let coordinator = &broker.services.transactions;
+    for index in broker.working_coordinators(TRANSACTION_STATE_TOPIC) {
+        coordinator.send_to_partition(index, AbortTimedOut).await?;
+        (coordinator.send_to_partition(index, RemoveExpiredIds)).await?;
+    }
+    Ok(())
+}
+
+async fn expire_offsets(broker: RunningBroker) -> Result<(), Pending> {
+    let coordinator = &broker.services.groups;
+    for index in broker.working_coordinators(GROUP_METADATA_TOPIC) {
+        coordinator.send_to_partition(index, ExpireOffsets).await?;
+    }
+    Ok(())
 }
 
 fn high_watermarks(broker: &BrokerServices) -> HighWatermarks {

@@ -32,14 +32,14 @@ impl Cluster {
         Ok(())
     }
 
-    /// Makes `node` the leader and the first replica, and waits until it serves consumers.
+    /// Makes `node` the leader and the first replica, and waits until all running brokers have applied that.
     pub(super) async fn move_leader(
         &self,
         name: &TopicPartition,
         before: &Partition,
         node: NodeId,
     ) -> Result<(), Pending> {
-        // The election would truncate records with acks=1 that the node has not copied.
+        // The end of the reassignment may bring an election.
         retry(TIME_MAX, || self.settle()).await?;
         if before.replicas.first() != Some(&node) {
             let replicas = replicas_led_by(node, before.replicas.clone(), &self.running_ids());
@@ -47,7 +47,7 @@ impl Cluster {
         }
         retry(TIME_MAX, || self.elect(name, node)).await?;
         self.wait_until_applied().await;
-        retry(TIME_MAX, || self.settle()).await
+        Ok(())
     }
 
     async fn reassign(&self, name: &TopicPartition, replicas: Vec<NodeId>) -> Result<(), Pending> {
@@ -81,6 +81,8 @@ impl Cluster {
         if !partition.isr.contains(&node) {
             return Err(Pending::new(format_args!("node {node} is not in sync")));
         }
+        // The election would truncate records with acks=1 that the node has not copied.
+        self.settle().await?;
         let request = ElectLeaders {
             election: Election::Preferred,
             partitions: Some(vec![(name.topic.to_string(), vec![name.partition])]),

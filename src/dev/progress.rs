@@ -211,6 +211,9 @@ impl HasRecords {
         if partitions.is_empty() {
             return Err(Pending::new("the partition does not exist"));
         }
+        if self.counted.lock().is_empty() {
+            cluster.settle().await?;
+        }
         let (mut total, mut failure, enough) = (0, None, self.count);
         for partition in &partitions {
             let known = self.counted.lock().get(&partition.key()).copied();

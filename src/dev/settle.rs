@@ -1,7 +1,8 @@
 //! Waits for what follows the response to a client: the replication of records with acks=1, and the
 //! markers of an ended transaction. Without this, a call right after such a response would miss them.
 //!
-//! A partition that cannot commit, because nodes are down or frozen, is not waited for.
+//! A partition that cannot commit, because nodes are down or frozen, is not waited for. Neither is a
+//! coordinator on such a partition, whose responses wait for its commits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,71 +11,138 @@ use super::cluster::Cluster;
 use super::pending::Pending;
 use crate::api::context::BrokerServices;
 use crate::base::{NodeId, TopicPartition};
-use crate::coordinator::txn::records::TxnState;
-use crate::coordinator::txn::requests::DescribeTransaction;
+use crate::coordinator::txn::records::{Transaction, TxnState};
+use crate::coordinator::txn::requests::{DescribeTransaction, ListTransactions};
+use crate::metadata::names::TRANSACTION_STATE_TOPIC;
 use crate::os::clock;
+use crate::replica::partition::Partition;
 
 const PAUSE: Duration = Duration::from_millis(1);
+
+/// What becomes of an append with acks=all, unless nodes start, stop or are fenced.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum AppendOutcome {
+    Committed,
+    /// The partition has no leader, or too few replicas in sync.
+    Refused,
+    /// The ISR has a frozen node.
+    Stalled,
+}
+
+/// A broker, and the brokers that run.
+pub(super) struct RunningBroker {
+    pub(super) services: Arc<BrokerServices>,
+    running: Vec<NodeId>,
+}
 
 impl Cluster {
     /// Waits until the records and the ended transactions of this moment are visible to consumers.
     pub(super) async fn settle(&self) -> Result<(), Pending> {
+        self.on_each_broker(|broker| async move {
+            broker.wait_for_markers().await?;
+            broker.wait_for_followers().await;
+            Ok(())
+        })
+        .await
+    }
+
+    /// Runs `work` on all running brokers, one after the other.
+    pub(super) async fn on_each_broker<F>(
+        &self,
+        work: fn(RunningBroker) -> F,
+    ) -> Result<(), Pending>
+    where
+        F: Future<Output = Result<(), Pending>> + Send + 'static,
+    {
         for node in self.running_brokers() {
             let running = self.running_ids();
-            let settled = node.on_broker(|broker| async move {
-                wait_for_markers(&broker, &running).await?;
-                wait_for_followers(&broker, &running).await;
-                Ok(())
-            });
-            settled.await?;
+            let done = node.on_broker(move |services| work(RunningBroker { services, running }));
+            done.await?;
         }
         Ok(())
     }
 }
 
-async fn wait_for_markers(broker: &BrokerServices, running: &[NodeId]) -> Result<(), Pending> {
-    let is_prepared = |state| matches!(state, TxnState::Prepare { .. });
-    let mut prepared = broker.transactions.list().await?;
-    prepared.retain(|it| is_prepared(it.state));
-    for listed in prepared {
-        let id: Arc<str> = listed.transactional_id;
-        // The description has only the partitions that still lack their marker.
-        while let Some(found) = broker
-            .transactions
-            .send(&id, DescribeTransaction(id.clone()))
-            .await?
-            && is_prepared(found.state)
-            && found.started_ms == listed.started_ms
-            && found
-                .partitions()
-                .any(|it| can_commit(broker, running, &it))
-        {
-            clock::sleep(PAUSE).await;
+impl RunningBroker {
+    /// The partitions of an internal topic that this broker leads, that have records and can commit.
+    pub(super) fn working_coordinators(&self, topic: &str) -> Vec<i32> {
+        let image = self.services.node.metadata.borrow().image.clone();
+        let Some(topic) = image.topics.topic_by_name(topic) else {
+            return Vec::new();
+        };
+        let is_working = |it: Arc<Partition>| {
+            it.check_leader(-1).is_ok()
+                && it.reader().log_end_offset() > 0
+                && self.outcome_in(&it.name) == AppendOutcome::Committed
+        };
+        let local = |index: &i32| self.services.replicas.partition(topic.id, *index);
+        let indexes = topic.partitions.keys().copied();
+        Vec::from_iter(indexes.filter(|index| local(index).is_some_and(is_working)))
+    }
+
+    async fn wait_for_markers(&self) -> Result<(), Pending> {
+        let is_prepared = |state| matches!(state, TxnState::Prepare { .. });
+        let coordinator = &self.services.transactions;
+        for index in self.working_coordinators(TRANSACTION_STATE_TOPIC) {
+            let listed = coordinator.send_to_partition(index, ListTransactions);
+            for listed in listed.await?.into_iter().filter(|it| is_prepared(it.state)) {
+                let id = listed.transactional_id;
+                let describe = || coordinator.send(&id, DescribeTransaction(id.clone()));
+                while let Some(found) = describe().await?
+                    && is_prepared(found.state)
+                    && found.started_ms == listed.started_ms
+                    && self.makes_progress(&found)
+                {
+                    clock::sleep(PAUSE).await;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// A description has the partitions that still lack their marker. A stalled marker delays the
+    /// update of this list.
+    fn makes_progress(&self, prepared: &Transaction) -> bool {
+        let outcomes = Vec::from_iter(prepared.partitions().map(|it| self.outcome_in(&it)));
+        !outcomes.contains(&AppendOutcome::Stalled)
+            && (outcomes.is_empty() || outcomes.contains(&AppendOutcome::Committed))
+    }
+
+    async fn wait_for_followers(&self) {
+        let partitions = self.services.replicas.partitions();
+        let ends = Vec::from_iter(partitions.iter().map(|it| it.reader().log_end_offset()));
+        for (partition, end) in partitions.iter().zip(ends) {
+            while partition.high_watermark() < end
+                && partition.check_leader(-1).is_ok()
+                && (self.outcome_in(&partition.name) == AppendOutcome::Committed
+                    || self.has_follower_below(partition, end))
+            {
+                clock::sleep(PAUSE).await;
+            }
         }
     }
-    Ok(())
-}
 
-async fn wait_for_followers(broker: &BrokerServices, running: &[NodeId]) {
-    for partition in broker.replicas.partitions() {
-        let end = partition.reader().log_end_offset();
-        while partition.high_watermark() < end
-            && partition.check_leader(-1).is_ok()
-            && can_commit(broker, running, &partition.name)
-        {
-            clock::sleep(PAUSE).await;
+    /// Whether a running member of the ISR, which may become the leader, lacks records below `offset`.
+    fn has_follower_below(&self, leader: &Partition, offset: i64) -> bool {
+        let (state, end) = (leader.leader_and_isr(), leader.reader().log_end_offset());
+        let followers = state.isr.iter().filter(|id| self.running.contains(id));
+        let mut lags = followers.filter_map(|id| leader.follower_lag(*id));
+        lags.any(|lag| end - lag < offset)
+    }
+
+    fn outcome_in(&self, name: &TopicPartition) -> AppendOutcome {
+        let image = self.services.node.metadata.borrow().image.clone();
+        let partition = image.partition(&name.topic, name.partition);
+        let Some(partition) = partition.filter(|it| it.has_leader()) else {
+            return AppendOutcome::Refused;
+        };
+        let min_in_sync = self.services.replicas.min_in_sync(&image, &name.topic);
+        if !partition.isr.iter().all(|id| self.running.contains(id)) {
+            AppendOutcome::Stalled
+        } else if partition.isr.len() < min_in_sync.min(partition.replicas.len()) {
+            AppendOutcome::Refused
+        } else {
+            AppendOutcome::Committed
         }
     }
-}
-
-/// Whether the high watermark of a partition will reach its log end offset without a change of nodes.
-fn can_commit(broker: &BrokerServices, running: &[NodeId], name: &TopicPartition) -> bool {
-    let image = broker.node.metadata.borrow().image.clone();
-    let Some(partition) = image.partition(&name.topic, name.partition) else {
-        return false;
-    };
-    let min_in_sync = broker.replicas.min_in_sync(&image, &name.topic);
-    partition.has_leader()
-        && partition.isr.iter().all(|id| running.contains(id))
-        && partition.isr.len() >= min_in_sync.min(partition.replicas.len())
 }

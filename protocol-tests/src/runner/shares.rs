@@ -59,6 +59,8 @@ const SHARES: &[(&str, Share)] = &[
     ("declared_resources_are_applied::a_single_broker_starts_although_the_variable_needs_three", Share::None),
     ("declared_resources_are_applied::brokers_that_start_together_wait_for_each_other_but_not_at_a_restart", Share::None),
     ("nodes_stop_and_start", Share::None),
+    ("the_clock_advances", Share::None),
+    ("leaders_move_on_request", Share::None),
     ("quorum_is_never_split", Share::None),
     ("voters_change_at_run_time", Share::None),
     ("brokers_are_fenced_only_on_proof", Share::None),

@@ -77,6 +77,7 @@ async fn move_leader(
         moved.map_err(incomplete)?;
         let loaded = retry(LOAD_TIME_MAX, || subject.check_loaded(&cluster, node));
         loaded.await.map_err(incomplete)?;
+        cluster.catch_up().await;
         let after = find(&cluster, &name)?;
         Ok(Json(Moved {
             topic: name.topic.to_string(),

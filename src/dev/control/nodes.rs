@@ -95,6 +95,9 @@ async fn stop(
     let id = broker_id(&cluster, id)?;
     let stopped = cluster.change(move |cluster| async move {
         cluster.stop_node(id, mode).await?;
+        if !matches!(mode, StopMode::Freeze) {
+            cluster.catch_up().await;
+        }
         Ok(describe(&cluster))
     });
     stopped.await
@@ -108,7 +111,7 @@ async fn start(
     let id = broker_id(&cluster, id)?;
     let started = cluster.change(move |cluster| async move {
         cluster.start_node(id).await?;
-        cluster.catch_up_with_clock(cluster.node(id)?).await;
+        cluster.catch_up().await;
         Ok(describe(&cluster))
     });
     started.await

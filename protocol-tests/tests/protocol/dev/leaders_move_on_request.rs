@@ -49,6 +49,25 @@ fn a_leader_moves_to_any_node_and_stays_there() {
 }
 
 #[test]
+fn a_move_waits_for_a_slow_follower_while_another_is_frozen() {
+    skip_unless_barnabas!();
+    let options = [
+        "broker.session.timeout.ms=600000",
+        "replica.fetch.min.bytes=1000000",
+        "replica.fetch.wait.max.ms=300",
+    ];
+    let dev = DevCluster::start_with(3, options.map(|it| ["--override", it]).as_flattened());
+    dev.create_topic_on("t", &[1, 2, 3]);
+    let mut first = dev.connect(1);
+    first.produce("t", -1, &[b"everywhere"]);
+    dev.post("/nodes/3/stop", r#"{"mode":"freeze"}"#);
+    first.produce("t", 1, &[b"acknowledged by the leader alone"]);
+    move_to(&dev, "t", 2);
+    dev.post("/nodes/3/start", "{}");
+    assert_eq!(dev.connect(2).fetch("t", 0).len(), 2);
+}
+
+#[test]
 fn no_acknowledged_record_is_lost_while_the_only_replica_moves() {
     skip_unless_barnabas!();
     let dev = DevCluster::start(3);

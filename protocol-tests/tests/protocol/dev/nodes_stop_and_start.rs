@@ -79,6 +79,22 @@ fn every_running_node_names_the_new_leader_when_the_call_returns() {
 }
 
 #[test]
+fn the_new_leader_serves_all_committed_records_when_a_stop_returns() {
+    skip_unless_barnabas!();
+    let dev = DevCluster::start(3);
+    dev.create_topic_on("t", &[1, 2, 3]);
+    for round in 1..=4 {
+        let former = dev.leader(1, "t");
+        dev.connect(former).produce("t", -1, &[b"v"]);
+        stop(&dev, former, "crash");
+        let mut leader = dev.connect(dev.leader(former % 3 + 1, "t"));
+        let response = leader.call(7, &wire::list_offsets("t", 0, -1));
+        assert_eq!(response.topics[0].partitions[0].offset, round);
+        start(&dev, former);
+    }
+}
+
+#[test]
 fn a_single_node_returns_with_its_records() {
     skip_unless_barnabas!();
     let dev = DevCluster::start(1);
@@ -163,6 +179,8 @@ fn any_number_of_brokers_can_fail() {
     assert_eq!(dev.connect(3).try_produce("t", b"x"), NOT_ENOUGH_REPLICAS);
     stop(&dev, 3, "crash");
     (1..=3).for_each(|id| start(&dev, id));
+    // The last start brings the leader back, and returns only when the others follow it.
+    (1..=3).for_each(|id| assert_eq!(isr(&dev, id, "t"), [1, 2, 3]));
     assert_eq!(read_with_kcat(&dev.broker(1), "t", "%s"), b"kept");
 }
 

@@ -297,6 +297,67 @@ fn ages_outlast_failovers_restarts_and_moves() {
 }
 
 #[test]
+fn a_failover_to_a_node_that_has_missed_a_jump_brings_no_record_back() {
+    skip_unless_barnabas!();
+    // The follower is in sync before its first response brings the high watermark.
+    let dev = DevCluster::start_with(2, &["--override", "replica.fetch.min.bytes=1000000"]);
+    dev.create_topic_on("t", &[1, 2]);
+    dev.connect(1).produce("t", -1, &[b"v"]);
+    dev.post("/nodes/2/stop", r#"{"mode":"crash"}"#);
+    advance(&dev, WEEK);
+    dev.post("/nodes/2/start", "{}");
+    dev.post("/nodes/1/stop", r#"{"mode":"crash"}"#);
+    assert_eq!(dev.connect(2).start_offset("t"), 1);
+}
+
+#[test]
+fn a_jump_waits_for_the_successor_of_a_frozen_leader() {
+    skip_unless_barnabas!();
+    let session = ["--override", "broker.session.timeout.ms=4000"];
+    let heartbeats = ["--override", "broker.heartbeat.interval.ms=100"];
+    let dev = DevCluster::start_with(2, &[session, heartbeats].concat());
+    dev.create_topic_on("t", &[1, 2]);
+    dev.connect(1).produce("t", -1, &[b"v"]);
+    dev.post("/nodes/1/stop", r#"{"mode":"freeze"}"#);
+    advance(&dev, WEEK);
+    assert_eq!(dev.connect(2).start_offset("t"), 1);
+}
+
+#[test]
+fn a_week_passes_while_the_only_node_is_down() {
+    skip_unless_barnabas!();
+    let dev = DevCluster::start(1);
+    dev.create_topic_on("t", &[1]);
+    for (end, mode) in (1..).zip(["crash", "freeze"]) {
+        dev.connect(1).produce("t", -1, &[b"v"]);
+        dev.commit("g", "t", end);
+        dev.post("/nodes/1/stop", json!({"mode": mode}));
+        advance(&dev, WEEK);
+        dev.post("/nodes/1/start", "{}");
+        let mut client = dev.connect(1);
+        assert_eq!(client.start_offset("t"), end);
+        assert_eq!(stable_offset(&mut client, "g", "t"), Some(-1));
+    }
+}
+
+#[test]
+fn a_coordinator_with_too_few_replicas_catches_up_when_one_returns() {
+    skip_unless_barnabas!();
+    let dev = DevCluster::start(3);
+    dev.create_topic_on("t", &[1]);
+    dev.post("/leaders", r#"{"transactional_id":"x","node":1}"#);
+    let mut client = dev.connect(1);
+    TransactionalProducer::init(&mut client, "x", V2).send(&mut client, "t", 0, "never");
+    for id in [2, 3] {
+        dev.post(&format!("/nodes/{id}/stop"), r#"{"mode":"crash"}"#);
+    }
+    advance(&dev, HOUR);
+    assert!(read_committed(&mut client, "t", 0).is_blocked);
+    dev.post("/nodes/2/start", "{}");
+    assert!(!read_committed(&mut client, "t", 0).is_blocked);
+}
+
+#[test]
 fn a_new_replica_gets_the_segments_of_its_leader() {
     skip_unless_barnabas!();
     let dev = DevCluster::start(2);
@@ -362,9 +423,8 @@ fn the_clock_moves_only_forward_until_a_reset() {
     write_and_pass_a_week();
 }
 
-#[test]
-fn tokens_expire_and_no_call_needs_a_login() {
-    skip_unless_barnabas!();
+/// A cluster whose clients must log in, and can create delegation tokens.
+fn start_with_logins(nodes: u16) -> DevCluster {
     let options = [
         "listener.security.protocol.map=CLIENT:SASL_PLAINTEXT",
         "sasl.enabled.mechanisms=PLAIN",
@@ -372,27 +432,56 @@ fn tokens_expire_and_no_call_needs_a_login() {
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "delegation.token.secret.key=key",
     ];
-    let dev = DevCluster::start_with(2, options.map(|it| ["--override", it]).as_flattened());
-    dev.post("/leaders", r#"{"group":"g","node":2}"#);
-    dev.post("/wait", r#"{"for":"stable","group":"g","members":0}"#);
-    let mut client = dev.connect(2);
+    DevCluster::start_with(nodes, options.map(|it| ["--override", it]).as_flattened())
+}
+
+fn log_in(dev: &DevCluster, id: i32) -> Connection {
+    let mut client = dev.connect(id);
     client.call(
         1,
         &SaslHandshakeRequest::default().with_mechanism(str_bytes("PLAIN")),
     );
     let login = SaslAuthenticateRequest::default().with_auth_bytes("\0ann\0secret".into());
     assert_eq!(client.call(2, &login).error_code, 0);
-    let created = client.call(2, &CreateDelegationTokenRequest::default());
+    client
+}
+
+/// Returns the expiry time of the new token.
+fn create_token(dev: &DevCluster, id: i32) -> i64 {
+    let created = log_in(dev, id).call(2, &CreateDelegationTokenRequest::default());
     assert_eq!(created.error_code, 0);
-    let mut expiry_after = |jump_ms| {
-        advance(&dev, jump_ms);
-        let all = DescribeDelegationTokenRequest::default().with_owners(None);
-        client
-            .call(2, &all)
-            .tokens
-            .first()
-            .map(|it| it.expiry_timestamp)
-    };
-    assert_eq!(expiry_after(HOUR), Some(created.expiry_timestamp_ms - HOUR));
-    assert_eq!(expiry_after(23 * HOUR), None);
+    created.expiry_timestamp_ms
+}
+
+fn token_expiry(dev: &DevCluster, id: i32) -> Option<i64> {
+    let all = DescribeDelegationTokenRequest::default().with_owners(None);
+    let tokens = log_in(dev, id).call(2, &all).tokens;
+    tokens.first().map(|it| it.expiry_timestamp)
+}
+
+#[test]
+fn tokens_expire_and_no_call_needs_a_login() {
+    skip_unless_barnabas!();
+    let dev = start_with_logins(2);
+    dev.post("/leaders", r#"{"group":"g","node":2}"#);
+    dev.post("/wait", r#"{"for":"stable","group":"g","members":0}"#);
+    let expiry = create_token(&dev, 2);
+    advance(&dev, HOUR);
+    assert_eq!(token_expiry(&dev, 2), Some(expiry - HOUR));
+    advance(&dev, 23 * HOUR);
+    assert_eq!(token_expiry(&dev, 2), None);
+}
+
+#[test]
+fn a_token_ages_once_by_each_jump_also_after_a_reset_or_a_stop() {
+    skip_unless_barnabas!();
+    let dev = start_with_logins(1);
+    advance(&dev, WEEK);
+    dev.post("/reset", "{}");
+    let expiry = create_token(&dev, 1);
+    advance(&dev, HOUR);
+    dev.post("/nodes/1/stop", "{}");
+    advance(&dev, HOUR);
+    dev.post("/nodes/1/start", "{}");
+    assert_eq!(token_expiry(&dev, 1), Some(expiry - 2 * HOUR));
 }

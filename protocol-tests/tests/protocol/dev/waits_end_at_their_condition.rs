@@ -9,14 +9,19 @@ use protocol_tests::skip_unless_barnabas;
 use protocol_tests::tools::start_python_script_at;
 use protocol_tests::transactions::TransactionVersion::V2;
 use protocol_tests::transactions::TransactionalProducer;
-use protocol_tests::wait::wait_until;
+use protocol_tests::wait::{LIMIT, poll, wait_until};
 use serde_json::{Value, json};
 
-/// Checks a condition once.
+/// Checks a condition once. On a busy machine, the check itself may run out of time.
 fn check(dev: &DevCluster, condition: &Value) -> Reply {
     let mut body = condition.clone();
     body["timeout_ms"] = 0.into();
-    dev.call("POST", "/wait", body)
+    let checked = poll(LIMIT, || {
+        let reply = dev.call("POST", "/wait", &body);
+        let is_late = reply.body.to_string().contains("a node waits for");
+        (!is_late).then_some(reply)
+    });
+    checked.expect("a check ends")
 }
 
 /// The body of the error for a condition that does not hold.
@@ -77,12 +82,17 @@ fn a_record_counts_from_its_response_on() {
     let (mut leader, mut coordinator) = (dev.connect(1), dev.connect(2));
     let mut producer = TransactionalProducer::init(&mut coordinator, "x", V2);
     let consumed = json!({"for": "consumed", "group": "g", "topics": ["t"]});
+    let records = json!({"for": "records", "topic": "t", "count": 99});
+    let count = |round: i32| match round % 2 {
+        0 => missing(&dev, &consumed)["lag"].clone(),
+        _ => missing(&dev, &records)["records"].clone(),
+    };
     for round in 0..10 {
         leader.produce("t", 1, &[b"not replicated yet"]);
-        assert_eq!(missing(&dev, &consumed)["lag"], 2 * round + 1);
+        assert_eq!(count(round), 2 * round + 1);
         producer.send(&mut leader, "t", 0, "without its marker yet");
         producer.commit(&mut coordinator);
-        assert_eq!(missing(&dev, &consumed)["lag"], 2 * round + 2);
+        assert_eq!(count(round), 2 * round + 2);
     }
 }
 
