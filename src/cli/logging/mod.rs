@@ -176,7 +176,12 @@ fn names_a_module(entry: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use tokio::sync::oneshot;
+
     use super::*;
+    use crate::base::NodeId;
+    use crate::os::node_threads::NodeThreads;
+    use crate::os::tasks;
 
     #[test]
     fn the_former_path_of_a_module_sets_its_level() {
@@ -191,6 +196,38 @@ mod tests {
         let (filter, _) = complete_filter("warn,barnabas::net::connection=debug");
         let targets: Targets = filter.parse().unwrap();
         assert!(targets.would_enable("barnabas::net::registry", &Level::DEBUG));
+    }
+
+    #[tokio::test]
+    async fn a_crashed_node_logs_only_panics() {
+        const CHILD: &str = "BARNABAS_TEST_CRASH";
+        if std::env::var_os(CHILD).is_some() {
+            let _log = initialize(Stream::Stdout);
+            let (node, (started, start)) = (NodeThreads::new(NodeId(7), 1), oneshot::channel());
+            let main = async move {
+                let (_alive, crash) = std::sync::mpsc::channel::<()>();
+                tasks::spawn_blocking(move || {
+                    tracing::error!("before the crash");
+                    started.send(()).unwrap();
+                    crash.recv().unwrap_err();
+                    tracing::error!("after the crash");
+                    panic!("a bug");
+                });
+                std::future::pending().await
+            };
+            tasks::spawn_node_thread(&node, main).unwrap();
+            start.await.unwrap();
+            return node.crash().await;
+        }
+        let name = "cli::logging::tests::a_crashed_node_logs_only_panics";
+        let output = std::process::Command::new(std::env::current_exe().unwrap())
+            .args(["--exact", name, "--quiet"])
+            .envs([(CHILD, "1"), ("BARNABAS_LOG", "info")])
+            .output()
+            .unwrap();
+        let text = String::from_utf8(output.stdout).unwrap();
+        let logged = ["before the crash", "after the crash", "a bug"].map(|it| text.contains(it));
+        assert_eq!(logged, [true, false, true], "{text}");
     }
 
     #[test]

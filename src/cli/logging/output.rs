@@ -109,6 +109,10 @@ impl NodeOutput {
 
 impl<S: Subscriber> Layer<S> for NodeOutput {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        // A job that outlasts a crash finds the tasks of its node gone, which is no error.
+        if node_threads::has_crashed() && !std::thread::panicking() {
+            return;
+        }
         let mut line = Line::of_event(event);
         if let Some(node) = node_threads::current() {
             let id = Value::Literal(node.id.to_string());
