@@ -241,6 +241,9 @@ impl Cluster {
     pub(super) async fn stop_node(&self, id: NodeId, mode: StopMode) -> Result<(), Fault> {
         let node = self.node(id)?;
         info!(node = id.0, ?mode, "a test stops a node");
+        // A successor with too few replicas in sync cannot raise its high watermark. Without this,
+        // the time since the last append would decide which records it serves.
+        drop(self.share_high_watermarks().await);
         match mode {
             StopMode::Orderly => node.stop().await,
             StopMode::Crash => node.crash().await,

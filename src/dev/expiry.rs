@@ -12,7 +12,6 @@ use super::cluster::Cluster;
 use super::pending::{Pending, retry};
 use super::settle::RunningBroker;
 use crate::api::context::BrokerServices;
-use crate::base::{FastMap, LeaderEpoch, TopicId};
 use crate::controller::requests::AgeTokens;
 use crate::coordinator::group::requests::ExpireOffsets;
 use crate::coordinator::txn::requests::{AbortTimedOut, RemoveExpiredIds};
@@ -23,9 +22,6 @@ use crate::os::{clock_jumps, tasks};
 /// The time for the steps before a jump, and again for those after it. It outlasts the session of a
 /// frozen node.
 const TIME_MAX: Duration = Duration::from_secs(25);
-
-/// The high watermarks of leaders, with their epochs.
-type HighWatermarks = FastMap<(TopicId, i32), (i64, LeaderEpoch)>;
 
 impl Cluster {
     /// Makes everything that is stored older. After a failure, the clock is unchanged.
@@ -112,19 +108,11 @@ impl Cluster {
         Ok(())
     }
 
+    /// Followers clean their logs too, so that a failover brings no record back.
     async fn clean_logs(&self) -> Result<(), Pending> {
+        self.share_high_watermarks().await?;
         let brokers = self.running_brokers();
-        let mut committed = HighWatermarks::default();
-        for node in &brokers {
-            let led = node.on_broker(|broker| async move { Ok(high_watermarks(&broker)) });
-            committed.extend(led.await?);
-        }
-        let committed = Arc::new(committed);
-        let mut cleaned = Vec::new();
-        for node in &brokers {
-            let committed = committed.clone();
-            cleaned.push(node.on_broker(move |broker| clean_logs_of(broker, committed)));
-        }
+        let cleaned = brokers.iter().map(|node| node.on_broker(clean_logs_of));
         try_join_all(cleaned).await.map(drop)
     }
 }
@@ -147,24 +135,7 @@ async fn expire_offsets(broker: RunningBroker) -> Result<(), Pending> {
     Ok(())
 }
 
-fn high_watermarks(broker: &BrokerServices) -> HighWatermarks {
-    let led = broker.replicas.partitions().into_iter().filter_map(|it| {
-        let (committed, role) = (it.high_watermark(), it.check_leader(-1).ok()?);
-        Some((it.key(), (committed, role.leader_epoch)))
-    });
-    led.collect()
-}
-
-/// Followers clean their logs too, so that a failover brings no record back.
-async fn clean_logs_of(
-    broker: Arc<BrokerServices>,
-    committed: Arc<HighWatermarks>,
-) -> Result<(), Pending> {
-    for partition in broker.replicas.partitions() {
-        if let Some((offset, epoch)) = committed.get(&partition.key()) {
-            partition.copy_high_watermark(*offset, *epoch);
-        }
-    }
+async fn clean_logs_of(broker: Arc<BrokerServices>) -> Result<(), Pending> {
     let (replicas, group) = (broker.replicas.clone(), broker.node.shutdown.clone());
     let (done, result) = oneshot::channel();
     // The node waits for this task before it closes its logs, even if the caller has given up.

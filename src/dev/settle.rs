@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::cluster::Cluster;
 use super::pending::Pending;
 use crate::api::context::BrokerServices;
-use crate::base::{NodeId, TopicPartition};
+use crate::base::{FastMap, NodeId, TopicPartition};
 use crate::coordinator::txn::records::{Transaction, TxnState};
 use crate::coordinator::txn::requests::{DescribeTransaction, ListTransactions};
 use crate::metadata::names::TRANSACTION_STATE_TOPIC;
@@ -44,6 +44,36 @@ impl Cluster {
             Ok(())
         })
         .await
+    }
+
+    /// Gives all followers the high watermarks of their leaders, which the next response would bring
+    /// only after `replica.fetch.wait.max.ms`.
+    pub(super) async fn share_high_watermarks(&self) -> Result<(), Pending> {
+        let (brokers, mut committed) = (self.running_brokers(), FastMap::default());
+        for node in &brokers {
+            let led = node.on_broker(|broker| async move {
+                let led = broker.replicas.partitions().into_iter().filter_map(|it| {
+                    let (offset, role) = (it.high_watermark(), it.check_leader(-1).ok()?);
+                    Some((it.key(), (offset, role.leader_epoch)))
+                });
+                Ok(Vec::from_iter(led))
+            });
+            committed.extend(led.await?);
+        }
+        let committed = Arc::new(committed);
+        for node in &brokers {
+            let committed = committed.clone();
+            let copied = node.on_broker(move |broker| async move {
+                for partition in broker.replicas.partitions() {
+                    if let Some((offset, epoch)) = committed.get(&partition.key()) {
+                        partition.copy_high_watermark(*offset, *epoch);
+                    }
+                }
+                Ok(())
+            });
+            copied.await?;
+        }
+        Ok(())
     }
 
     /// Runs `work` on all running brokers, one after the other.

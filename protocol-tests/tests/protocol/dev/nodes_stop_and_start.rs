@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use protocol_tests::cluster::create_request_on;
 use protocol_tests::dev::DevCluster;
 use protocol_tests::tools::{kcat_with_input, read_with_kcat};
 use protocol_tests::wait::{LIMIT, wait_until};
@@ -92,6 +93,20 @@ fn the_new_leader_serves_all_committed_records_when_a_stop_returns() {
         assert_eq!(response.topics[0].partitions[0].offset, round);
         start(&dev, former);
     }
+}
+
+#[test]
+fn the_last_replica_serves_a_record_that_was_acknowledged_just_before_the_stops() {
+    skip_unless_barnabas!();
+    let dev = DevCluster::start(3);
+    let mut leader = dev.connect(1);
+    let request = create_request_on("t", &[&[1, 3]], &[("min.insync.replicas", "2")]);
+    assert_eq!(leader.call(7, &request).topics[0].error_code, 0);
+    leader.end_offset("t", 0);
+    leader.produce("t", -1, &[b"v"]);
+    stop(&dev, 1, "crash");
+    let response = dev.connect(3).call(7, &wire::list_offsets("t", 0, -1));
+    assert_eq!(response.topics[0].partitions[0].offset, 1);
 }
 
 #[test]
