@@ -27,6 +27,7 @@ pub(crate) mod sim;
 #[cfg(test)]
 pub(crate) mod sim_disk;
 pub(crate) mod socket;
+pub(crate) mod stderr;
 mod stop_signal;
 mod stream;
 pub(crate) mod tasks;

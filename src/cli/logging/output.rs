@@ -12,12 +12,17 @@ use tracing_subscriber::layer::Context;
 
 use super::line::{Format, Line, Value};
 use super::summaries::{Summaries, subject_of};
+use crate::os::stderr::ImpatientStderr;
 use crate::os::{clock, node_threads};
+
+/// How long a line waits for a reader of standard error.
+const READER_WAIT_MS: u16 = 1000;
 
 /// Where the log of a node goes.
 #[derive(Clone, Copy)]
 pub(crate) enum Stream {
     Stdout,
+    /// Lines are dropped while they are not read. Test programs often leave this pipe unread.
     Stderr,
 }
 
@@ -31,6 +36,8 @@ struct Shared {
     /// Whether a logger has the level debug, at which none of its lines is omitted.
     has_debug_level: Box<dyn Fn(&str) -> bool + Send + Sync>,
     pending: Mutex<Pending>,
+    /// The lines that standard error has not taken since the last one that it took.
+    dropped: Mutex<u64>,
 }
 
 #[derive(Default)]
@@ -54,6 +61,7 @@ impl NodeOutput {
             format,
             has_debug_level: Box::new(has_debug_level),
             pending: Mutex::default(),
+            dropped: Mutex::default(),
         }))
     }
 
@@ -101,8 +109,25 @@ impl NodeOutput {
         for line in lines {
             match self.0.stream {
                 Stream::Stdout => write_line(io::stdout(), line, self.0.format),
-                Stream::Stderr => write_line(io::stderr(), line, self.0.format),
+                Stream::Stderr => self.write_or_drop(line),
             }
+        }
+    }
+
+    /// Only the first of the dropped lines waits.
+    fn write_or_drop(&self, line: &Line) {
+        let mut dropped = self.0.dropped.lock();
+        let write = |line: &Line, limit_ms| {
+            try_write_line(ImpatientStderr { limit_ms }, line, self.0.format).is_ok()
+        };
+        if *dropped > 0 {
+            let message = format!("{dropped} lines are lost, because standard error was not read");
+            if write(&Line::new(Level::WARN, module_path!(), message), 0) {
+                *dropped = 0;
+            }
+        }
+        if *dropped > 0 || !write(line, READER_WAIT_MS) {
+            *dropped += 1;
         }
     }
 }
@@ -130,11 +155,15 @@ impl<S: Subscriber> Layer<S> for ToolOutput {
     }
 }
 
+pub(super) fn write_line(stream: impl Write, line: &Line, format: Format) {
+    // Writing fails if the reader has closed the pipe.
+    let _ = try_write_line(stream, line, format);
+}
+
 /// Writes a line with the current time in one call, so that the lines of threads do not mix.
-pub(super) fn write_line(mut stream: impl Write, line: &Line, format: Format) {
+fn try_write_line(mut stream: impl Write, line: &Line, format: Format) -> io::Result<()> {
     let mut time = String::new();
     // Writing to a string does not fail.
     let _ = SystemTime.format_time(&mut Writer::new(&mut time));
-    // Writing fails if the reader has closed the pipe.
-    let _ = stream.write_all(line.render(format, &time).as_bytes());
+    stream.write_all(line.render(format, &time).as_bytes())
 }

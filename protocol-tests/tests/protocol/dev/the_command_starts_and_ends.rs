@@ -1,14 +1,19 @@
 //! The arguments, addresses and data of `barnabas dev`.
 
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
+use std::process::Command;
 
 use nix::sys::signal::Signal;
+use protocol_tests::broker::without_kafka_variables;
 use protocol_tests::dev::DevCluster;
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::ports::free_ports;
+use protocol_tests::process::run;
 use protocol_tests::tools::{kcat, read_with_kcat};
 use protocol_tests::transactions::init_request;
+use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::{skip_unless_barnabas, wire};
 use serde_json::json;
 
@@ -33,6 +38,31 @@ fn temporary_data_ends_with_the_process() {
         assert!(dev.end_with(signal).success());
         assert_eq!((entries(), fs::read(file.path()).unwrap().len()), (0, 0));
     }
+}
+
+#[test]
+fn a_log_that_is_not_read_holds_nothing_up() {
+    skip_unless_barnabas!();
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("pipe");
+    run("mkfifo", Command::new("mkfifo").arg(&path), b"", LIMIT).expect_success();
+    // With both ends, opening does not wait for the writer.
+    let pipe = fs::File::options().read(true).write(true).open(&path);
+    let (dev, mut shell) = (DevCluster::command(3), Command::new("sh"));
+    shell.args(["-c", r#"exec "$@" 2>"$0""#, utf8(&path)]);
+    shell.arg(dev.get_program()).args(dev.get_args());
+    let dev = DevCluster::start_command(without_kafka_variables(&mut shell));
+    // A reset logs about 10 KB, and a pipe holds 64 KiB.
+    for _ in 0..15 {
+        dev.post("/reset", "{}");
+    }
+    let mut lines = BufReader::new(pipe.unwrap()).lines();
+    let reader = std::thread::spawn(move || lines.any(|it| it.unwrap().contains("lines are lost")));
+    wait_until("the loss is reported", || {
+        dev.post("/clock", r#"{"advance_ms":0}"#);
+        reader.is_finished()
+    });
+    assert!(reader.join().unwrap());
 }
 
 #[test]
