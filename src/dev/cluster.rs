@@ -4,6 +4,7 @@
 //! running broker has applied its effect.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -26,6 +27,7 @@ use crate::base::{NodeId, ProducerId};
 use crate::config::BrokerConfig;
 use crate::config::listeners::HttpAddress;
 use crate::controller::requests::BrokerExited;
+use crate::declared::file::{self, LocalNode};
 use crate::log::record_ages;
 use crate::metadata::image::MetadataImage;
 use crate::os::tasks::Tasks;
@@ -45,6 +47,8 @@ pub(crate) enum Fault {
     Data(#[from] data_dir::Fault),
     #[error("node {node} cannot start: {cause}")]
     Start { node: NodeId, cause: String },
+    #[error("the cluster is unchanged, because its resources have mistakes: {}", .0.join("; "))]
+    Resources(Vec<String>),
     #[error(transparent)]
     NotRunning(#[from] NotRunning),
     #[error("the change was not complete after {} s", CHANGE_TIMEOUT.as_secs())]
@@ -204,6 +208,7 @@ impl Cluster {
     /// Replaces the cluster by an empty one with the same id and ports.
     pub(super) async fn reset(&self) -> Result<(), Fault> {
         self.data.check_marks()?;
+        self.check_resources()?;
         info!("resetting the cluster");
         self.crash_all().await;
         self.requests.clear();
@@ -295,6 +300,20 @@ impl Cluster {
                 drop(broker.while_running(applied).await);
             }
         }
+    }
+
+    /// The file may have changed since the start.
+    fn check_resources(&self) -> Result<(), Fault> {
+        let config = self.configs.values().find(|it| it.roles.broker);
+        let Some(config) = config.filter(|it| !it.declared_resources_file.is_empty()) else {
+            return Ok(());
+        };
+        let node = LocalNode {
+            config,
+            refuses_acls: config.authorizer_class_name.trim().is_empty(),
+        };
+        let read = file::read(Path::new(&config.declared_resources_file), Some(node));
+        read.map(drop).map_err(Fault::Resources)
     }
 
     /// Starts a node on its directory, and waits until it serves clients.

@@ -69,8 +69,13 @@ fn parse(text: &str, path: &Path, node: Option<LocalNode<'_>>) -> Result<Resourc
         .min()
         .filter(|_| node.is_some_and(|it| it.refuses_acls))
     {
-        let message = "ACLs would have no effect, because this node has no authorizer: set \
-                       authorizer.class.name, or remove them";
+        let remedy = match node.and_then(|it| it.config.dev_brokers) {
+            Some(_) => "start barnabas dev again",
+            None => "set authorizer.class.name",
+        };
+        let message = format!(
+            "ACLs would have no effect, because this node has no authorizer: {remedy}, or remove them"
+        );
         mistakes.add(*line, message);
     }
     let messages = std::mem::take(mistakes).into_messages(&resources.source);

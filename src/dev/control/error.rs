@@ -68,6 +68,7 @@ impl From<cluster::Fault> for ApiError {
         let (status, code) = match fault {
             Fault::NotRunning(fault) => return fault.into(),
             Fault::Data(data_dir::Fault::Foreign(_)) => (StatusCode::CONFLICT, "foreign_data"),
+            Fault::Resources(_) => (StatusCode::CONFLICT, "invalid_resources"),
             Fault::TimedOut => (StatusCode::CONFLICT, "timeout"),
             Fault::Data(_) => (StatusCode::INTERNAL_SERVER_ERROR, "storage_error"),
             Fault::Start { .. } => (StatusCode::INTERNAL_SERVER_ERROR, "start_failed"),

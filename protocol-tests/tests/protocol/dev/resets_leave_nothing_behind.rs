@@ -6,6 +6,7 @@ use std::path::Path;
 use kafka_protocol::messages::{EndTxnRequest, ListGroupsRequest, ListTransactionsRequest};
 use protocol_tests::bench::measure;
 use protocol_tests::dev::DevCluster;
+use protocol_tests::log_dirs::utf8;
 use protocol_tests::tools::start_python_script_at;
 use protocol_tests::transactions::{
     self, GROUP, TRANSACTION, TransactionVersion, TransactionalProducer,
@@ -143,4 +144,29 @@ fn a_reset_starts_every_node_on_its_port() {
         assert_eq!(seen.topics[0].error_code, UNKNOWN_TOPIC_OR_PARTITION);
         assert_eq!(seen.brokers.len(), 3);
     }
+}
+
+#[test]
+fn a_reset_reads_the_file_again_and_changes_nothing_if_it_has_a_mistake() {
+    skip_unless_barnabas!();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let write = |text: &str| std::fs::write(file.path(), text).unwrap();
+    write("topics: {t: {}}");
+    let dev = DevCluster::start_with(1, &["--resources", utf8(file.path())]);
+    dev.connect(1).produce("t", -1, &[b"kept"]);
+    for (text, cause) in [
+        ("topics: {t: {partitons: 1}}", "line 1"),
+        (
+            "users: {a: {acls: [{topic: t, operations: [Read]}]}}",
+            "start barnabas dev again",
+        ),
+    ] {
+        write(text);
+        let reply = dev.call("POST", "/reset", "{}");
+        assert!(reply.expect_error(409, "invalid_resources").contains(cause));
+        assert_eq!(dev.connect(1).end_offset("t", 0), 1);
+    }
+    write("topics: {new: {}}");
+    dev.post("/reset", "{}");
+    assert_eq!(dev.leader(1, "new"), 1);
 }
