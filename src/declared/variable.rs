@@ -2,13 +2,14 @@
 //! `name:partitions:replicas[:cleanup.policy]`, existing topics stay as they are, and a wrong entry
 //! affects neither the others nor the start.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::mistakes::printable;
 use super::resources::{self, PARTITIONS_MAX, REPLICAS_MAX, Resources, Topic};
 use crate::config::BrokerConfig;
 use crate::config::properties::{CREATE_TOPICS, CREATE_TOPICS_SEPARATOR};
+use crate::metadata::names::colliding_metric_name;
 
 /// Returns the topics of the variable if it is set, and a message for each wrong entry.
 pub(crate) fn read(node: &BrokerConfig) -> Option<(Resources, Vec<String>)> {
@@ -25,11 +26,21 @@ fn parse(list: &str, separators: &str, node: &BrokerConfig) -> (Resources, Vec<S
         separators
     };
     let entries = list.split(|it| separators.contains(it)).map(str::trim);
-    let (mut topics, mut names, mut mistakes) = (Vec::new(), HashSet::new(), Vec::new());
+    let (mut topics, mut names, mut mistakes) = (Vec::new(), HashMap::new(), Vec::new());
     for entry in entries.filter(|entry| !entry.is_empty()) {
-        match parse_entry(entry, node) {
-            Ok(topic) if names.insert(topic.name.clone()) => topics.push(Arc::new(topic)),
-            Ok(_) => {}
+        let new = parse_entry(entry, node).and_then(|topic| {
+            let key = colliding_metric_name(&topic.name).unwrap_or_else(|| topic.name.clone());
+            match names.get(&key) {
+                Some(first) if *first == topic.name => Ok(None),
+                Some(first) => Err(format!("the name collides with {first}")),
+                None => {
+                    names.insert(key, topic.name.clone());
+                    Ok(Some(Arc::new(topic)))
+                }
+            }
+        });
+        match new {
+            Ok(topic) => topics.extend(topic),
             Err(why) => mistakes.push(printable(&format!(
                 "the entry '{entry:.100}' of {CREATE_TOPICS} is ignored: {why}"
             ))),
@@ -116,14 +127,15 @@ mod tests {
 
     #[test]
     fn a_wrong_entry_is_named_and_leaves_the_others() {
-        let (found, mistakes) = topics("a,b:0:1,c:1:3,d:1:1:shrink,e f:1:1,g:1:1", "");
-        assert_eq!(found, ["g 1 1"]);
+        let (found, mistakes) = topics("a,b:0:1,c:1:3,d:1:1:shrink,e f:1:1,g.h:1:1,g_h:1:1", "");
+        assert_eq!(found, ["g.h 1 1"]);
         let causes = [
             "'a' of",
             "partitions must be",
             "3 brokers",
             "shrink",
             "name is invalid",
+            "collides with g.h",
         ];
         assert_eq!(mistakes.len(), causes.len());
         for (mistake, cause) in mistakes.iter().zip(causes) {
