@@ -336,6 +336,9 @@ fn syntax_error(error: &ScanError, text: &str) -> Fatal {
         info if info.starts_with("unexpected character") => {
             "a value that begins with this character needs quotes"
         }
+        info if info.starts_with("while scanning an anchor or alias") => {
+            "a value that begins with * or & needs quotes"
+        }
         info => info,
     };
     (line, format!("invalid YAML at column {column}: {cause}"))

@@ -101,7 +101,9 @@ pub(super) fn text<'a>(
 ) -> Option<&'a str> {
     let message = match &node.value {
         Value::Text(text) => return Some(text),
-        Value::Null(_) => format!("{what} has no value; null, and text after # or &, need quotes"),
+        Value::Null(_) => format!(
+            "{what} has no value; null, and text after # or &, need quotes, as does a comma within braces"
+        ),
         Value::List(_) | Value::Map(_) => format!("{what} must be a single value"),
     };
     mistakes.add(line, message);

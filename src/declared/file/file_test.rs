@@ -329,6 +329,7 @@ fn a_wrong_shape_is_refused_with_its_cause() {
     assert_refused("topics: {a: {}\nusers:\n", 2, "invalid YAML");
     assert_refused("topics: &a {b: *a}", 1, "an alias refers");
     assert_refused("*topics", 1, "unknown anchor");
+    assert_refused("users:\n  a: {acls: [{topic: *}]}\n", 2, "needs quotes");
     assert_refused("topics:\n\t# later\n  @a:\n", 3, "needs quotes");
     assert_refused("{\n\t\"topics\": @\n}", 2, "column 12");
     assert_refused("{\"topics\": @}", 1, "column 12");

@@ -93,7 +93,14 @@ fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
         let message = format!("the body is nested deeper than {DEPTH_MAX} levels");
         return Err(ApiError::invalid(message));
     }
-    serde_json::from_slice(body).map_err(ApiError::invalid)
+    serde_json::from_slice(body).map_err(|error| {
+        // For a number or a boolean in place of a name, the parser reports an error of the syntax.
+        let value = serde_json::from_slice(body)
+            .ok()
+            .filter(|_| error.is_syntax());
+        let of_type = value.and_then(|value| serde_json::from_value::<T>(value).err());
+        ApiError::invalid(of_type.unwrap_or(error))
+    })
 }
 
 /// The most brackets that are open at once, outside of strings.
@@ -118,6 +125,7 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
+    use crate::dev::cluster::StopMode;
     use crate::os::random::TestRng;
 
     #[test]
@@ -128,6 +136,13 @@ mod tests {
         for body in ["[]", "null", "{}{}", "{", r#"{"a":1}"#] {
             assert!(parse::<Empty>(body.as_bytes()).is_err(), "{body:?}");
         }
+    }
+
+    #[test]
+    fn a_boolean_in_place_of_a_name_is_no_error_of_the_syntax() {
+        let parsed = parse::<std::collections::HashMap<String, StopMode>>(br#"{"mode":true}"#);
+        let error = format!("{:?}", parsed.unwrap_err());
+        assert!(error.contains("invalid type: boolean"), "{error}");
     }
 
     #[test]
