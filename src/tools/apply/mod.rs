@@ -78,6 +78,7 @@ async fn apply(args: &ApplyArgs) -> Result<(), Vec<String>> {
     if !args.dry_run {
         let failures = remote.send_plan(&plan, &resources, Mode::Execute).await?;
         if !failures.is_empty() {
+            print_line("Some changes have failed. A dry run shows what is still missing.");
             return Err(describe(&failures, &resources));
         }
     }
