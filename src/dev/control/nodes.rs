@@ -1,5 +1,6 @@
 //! `/nodes` lists, stops and starts the brokers. `/advertised` sets the addresses that clients get.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
@@ -124,8 +125,10 @@ async fn advertise(
     let host = host.as_deref().map(parse_host).transpose();
     let host = host.map_err(|why| ApiError::invalid(format_args!("host: {why}")))?;
     let brokers = cluster.ports.brokers.len();
-    if ports.as_ref().is_some_and(|ports| ports.len() != brokers) {
-        let message = format!("ports must have one port for each of the {brokers} nodes");
+    let counts = |ports: &Vec<_>| [ports.len(), BTreeSet::from_iter(ports).len()];
+    if ports.as_ref().is_some_and(|it| counts(it) != [brokers; 2]) {
+        let message =
+            format!("ports must have one port for each of the {brokers} nodes, all different");
         return Err(ApiError::invalid(message));
     }
     cluster.advertised.update(|addresses| {

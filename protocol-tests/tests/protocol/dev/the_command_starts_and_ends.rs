@@ -146,6 +146,8 @@ fn advertised_addresses_change_at_run_time_and_do_not_affect_replication() {
     skip_unless_barnabas!();
     let dev = DevCluster::start(2);
     let unused = free_ports(2);
+    let twice = dev.call("POST", "/advertised", json!({"ports": [unused, unused]}));
+    twice.expect_error(400, "invalid_request");
     dev.post("/advertised", json!({"ports": [unused, unused + 1]}));
     dev.post("/advertised", json!({"host": "localhost"}));
     let listed = dev.post("/reset", "{}");
