@@ -39,7 +39,7 @@ fn median(what: &str, measure: impl FnMut() -> Duration) -> Duration {
 }
 
 #[test]
-#[ignore = "a measurement for a quiet machine, see docs/testing.md"]
+#[ignore = "a measurement for a quiet machine, see protocol-tests/README.md"]
 fn the_times_of_starts_and_resets() {
     median("three nodes take a record", time_to_first_record);
     let names = || (0..TOPICS).map(|number| format!("t{number}"));
