@@ -12,8 +12,8 @@ use crate::bench::measure;
 use crate::log_dirs::utf8;
 pub use crate::ports::free_port;
 use crate::process::{RunningProgram, last_lines};
-use crate::tools::run_stock_tool;
-use crate::{certificates, java};
+use crate::tools::tool_class;
+use crate::{KafkaRelease, certificates, java};
 
 /// The time limit for a start or a stop: several Java virtual machines may start on a busy machine.
 const LIMIT: Duration = Duration::from_secs(150);
@@ -65,6 +65,8 @@ pub fn binary() -> PathBuf {
 /// `PROTOCOL_TESTS_KEEP` is set.
 pub struct Broker {
     kind: BrokerKind,
+    /// The release that runs if the kind is Apache Kafka.
+    pub(crate) release: KafkaRelease,
     /// Whether Barnabas gets the settings that Apache Kafka needs, such as a controller listener.
     has_kafka_settings: bool,
     static_voters: bool,
@@ -123,6 +125,7 @@ impl Broker {
         directory.disable_cleanup(std::env::var_os("PROTOCOL_TESTS_KEEP").is_some());
         Self {
             kind: BrokerKind::from_env(),
+            release: KafkaRelease::selected(),
             has_kafka_settings: false,
             static_voters: true,
             cluster_properties: None,
@@ -218,6 +221,11 @@ impl Broker {
         self.kind = kind;
     }
 
+    /// Runs this release of Apache Kafka on this directory from the next start on.
+    pub fn switch_to_kafka(&mut self, release: KafkaRelease) {
+        (self.kind, self.release) = (BrokerKind::ApacheKafka, release);
+    }
+
     /// Runs this binary of Barnabas from the next start on.
     pub fn use_binary(&mut self, binary: &Path) {
         self.binary = Some(binary.to_owned());
@@ -262,7 +270,7 @@ impl Broker {
                 if !self.log_dir().exists() {
                     self.format_with_kafka_storage(&[]);
                 }
-                java::broker(self.java_options, &config)
+                java::broker(self.release, self.java_options, &config)
             }
         };
         if let [runner, options @ ..] = &self.runner[..] {
@@ -286,7 +294,9 @@ impl Broker {
     pub fn format_with_kafka_storage(&self, options: &[&str]) {
         let config = self.write_properties();
         let arguments = ["format", "-t", CLUSTER_ID, "-c", utf8(&config)];
-        run_stock_tool("kafka-storage", &[&arguments[..], options].concat(), b"").expect_success();
+        let arguments = [&arguments[..], options].concat();
+        let mut command = java::tool(self.release, tool_class("kafka-storage"), &arguments);
+        crate::process::run("kafka-storage", &mut command, b"", LIMIT).expect_success();
     }
 
     /// Formats the log directory with `barnabas format` and this value of `--add-scram`.
@@ -331,6 +341,10 @@ impl Broker {
                      offsets.topic.num.partitions=1\n\
                      transaction.state.log.replication.factor=1\n\
                      transaction.state.log.min.isr=1\n";
+            if self.release == KafkaRelease::V4_4 {
+                text += "share.coordinator.state.topic.replication.factor=1\n\
+                         share.coordinator.state.topic.min.isr=1\n";
+            }
         }
         if !self.client_variables.is_empty() {
             text = text.replace("PLAINTEXT://", "SSL://");

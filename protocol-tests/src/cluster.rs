@@ -25,7 +25,7 @@ use crate::process::run;
 use crate::topics::create_request;
 use crate::wait::{LIMIT, poll};
 use crate::wire::{Connection, list_offsets, metadata, topic_name};
-use crate::{Broker, BrokerKind, certificates};
+use crate::{Broker, BrokerKind, KafkaRelease, certificates};
 
 /// How long a node has for a response before it counts as unreachable.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(10);
@@ -318,7 +318,13 @@ impl Cluster {
                 false => vec!["--no-initial-controllers"],
             };
         }
+        let has_barnabas = (self.nodes.iter()).any(|it| it.broker.kind() == BrokerKind::Barnabas);
         match node.kind() {
+            // Barnabas cannot join a cluster with the metadata version of a later release.
+            BrokerKind::ApacheKafka if node.release != KafkaRelease::V4_1 && has_barnabas => {
+                options.extend(["--release-version", "4.1", "--feature", "share.version=1"]);
+                node.format_with_kafka_storage(&options);
+            }
             BrokerKind::ApacheKafka => node.format_with_kafka_storage(&options),
             // Barnabas formats its directory at the start.
             BrokerKind::Barnabas if options.is_empty() => {}

@@ -2,13 +2,15 @@
 //!
 //! Starts of virtual machines take most of the CPU time of the tests. So the programs of
 //! `protocol-tests/java` are compiled once, and classes are mapped from the class-data archive that
-//! `scripts/install-test-tools` makes.
+//! `scripts/install-test-tools` makes of the baseline. The few starts of other releases would not
+//! repay an archive.
 
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::KafkaRelease;
 use crate::installation::tools_dir;
 use crate::log_dirs::paths_in;
 use crate::process::{TOOL_LIMIT, run};
@@ -19,52 +21,64 @@ const TOOL_LOGGING: &str = "log4j2-tools.properties";
 /// Runs a class with exactly these options. Measurements use it, so that Kafka starts as it does
 /// for its users.
 pub fn java(logging_config: &str, options: &[&str], class: &str, arguments: &[&str]) -> Command {
-    let mut command = virtual_machine(logging_config, options, None);
+    let mut command = virtual_machine(KafkaRelease::selected(), logging_config, options, None);
     command.arg(class).args(arguments);
     command
 }
 
 /// Runs Kafka's broker with these options, or else with options for a quick start.
-pub(crate) fn broker(options: Option<&[&str]>, config: &Path) -> Command {
+pub(crate) fn broker(release: KafkaRelease, options: Option<&[&str]>, config: &Path) -> Command {
     let mut command = match options {
-        Some(options) => virtual_machine(BROKER_LOGGING, options, None),
-        None => quick_machine(BROKER_LOGGING, &["-Xms256m", "-Xmx512m"], None),
+        Some(options) => virtual_machine(release, BROKER_LOGGING, options, None),
+        None => quick_machine(release, BROKER_LOGGING, &["-Xms256m", "-Xmx512m"], None),
     };
     command.arg("kafka.Kafka").arg(config);
     command
 }
 
 /// Runs a class of Kafka's tools.
-pub(crate) fn tool(class: &str, arguments: &[&str]) -> Command {
-    let mut command = quick_machine(TOOL_LOGGING, &["-Xmx256m"], None);
+pub(crate) fn tool(release: KafkaRelease, class: &str, arguments: &[&str]) -> Command {
+    let mut command = quick_machine(release, TOOL_LOGGING, &["-Xmx256m"], None);
     command.arg(class).args(arguments);
     command
 }
 
 /// Runs a program of `protocol-tests/java`, given by the name of its file.
 pub fn program(file: &str, arguments: &[&str]) -> Command {
-    let mut command = quick_machine(TOOL_LOGGING, &["-Xmx256m"], Some(&compiled_programs()));
+    let release = KafkaRelease::selected();
+    let classes = compiled_programs(release, file);
+    let mut command = quick_machine(release, TOOL_LOGGING, &["-Xmx256m"], Some(&classes));
     command.arg(file.trim_end_matches(".java")).args(arguments);
     command
 }
 
 /// A virtual machine that starts quickly rather than runs quickly.
-fn quick_machine(logging_config: &str, heap: &[&str], classes: Option<&Path>) -> Command {
-    let mut command = virtual_machine(logging_config, heap, classes);
-    let archive = tools_dir().join("class-data/kafka.jsa");
-    command
-        .args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"])
-        .arg(format!("-XX:SharedArchiveFile={}", archive.display()))
+fn quick_machine(
+    release: KafkaRelease,
+    logging_config: &str,
+    heap: &[&str],
+    classes: Option<&Path>,
+) -> Command {
+    let mut command = virtual_machine(release, logging_config, heap, classes);
+    command.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]);
+    if release == KafkaRelease::V4_1 {
+        let archive = tools_dir().join("class-data/kafka.jsa");
+        command.arg(format!("-XX:SharedArchiveFile={}", archive.display()));
         // An archive that does not fit is ignored, and must not add a warning to a tool's output.
-        .args(["-Xshare:auto", "-Xlog:cds*=off"]);
+        command.args(["-Xshare:auto", "-Xlog:cds*=off"]);
+    }
     command
 }
 
-fn virtual_machine(logging_config: &str, options: &[&str], classes: Option<&Path>) -> Command {
-    let tools_dir = tools_dir();
-    let logging = tools_dir.join(logging_config);
+fn virtual_machine(
+    release: KafkaRelease,
+    logging_config: &str,
+    options: &[&str],
+    classes: Option<&Path>,
+) -> Command {
+    let logging = tools_dir().join(logging_config);
     // The archive is valid for class paths that begin with the jars.
-    let mut class_path = tools_dir.join("kafka/*").into_os_string();
+    let mut class_path = release.jars().join("*").into_os_string();
     if let Some(classes) = classes {
         class_path.push(":");
         class_path.push(classes);
@@ -78,18 +92,24 @@ fn virtual_machine(logging_config: &str, options: &[&str], classes: Option<&Path
     command
 }
 
-/// Returns the directory with the classes of all programs. Its name is a hash of their sources and
-/// of the jars, so the first test after a change compiles them.
-fn compiled_programs() -> PathBuf {
-    let tools_dir = tools_dir();
+/// Returns the directory with the classes of all programs, or for a release other than the baseline
+/// with those of `file`. Its name is a hash of their sources and of the jars, so the first test
+/// after a change compiles them.
+fn compiled_programs(release: KafkaRelease, file: &str) -> PathBuf {
     let sources = paths_in(&Path::new(env!("CARGO_MANIFEST_DIR")).join("java"));
-    let is_source = |path: &PathBuf| path.extension().is_some_and(|it| it == "java");
+    let is_source = |path: &PathBuf| match release {
+        KafkaRelease::V4_1 => path.extension().is_some_and(|it| it == "java"),
+        KafkaRelease::V4_4 => path.ends_with(file),
+    };
     let sources: Vec<_> = sources.into_iter().filter(is_source).collect();
     let mut hasher = DefaultHasher::new();
-    for input in sources.iter().chain([&tools_dir.join("kafka.done")]) {
+    for input in sources
+        .iter()
+        .chain([&release.jars().with_added_extension("done")])
+    {
         fs::read(input).expect("it can be read").hash(&mut hasher);
     }
-    let parent = tools_dir.join("java");
+    let parent = tools_dir().join("java");
     let classes = parent.join(format!("{:016x}", hasher.finish()));
     if classes.exists() {
         return classes;
@@ -101,8 +121,14 @@ fn compiled_programs() -> PathBuf {
         let unfinished = tempfile::tempdir_in(&parent).expect("a temporary directory");
         let mut javac = Command::new("javac");
         javac.args(["-proc:none", "-J-XX:TieredStopAtLevel=1", "-cp"]);
-        javac.arg(tools_dir.join("kafka/*"));
-        javac.arg("-d").arg(unfinished.path()).args(&sources);
+        javac.arg(release.jars().join("*"));
+        javac.arg("-d").arg(unfinished.path());
+        for source in &sources {
+            let text = fs::read_to_string(source).expect("it can be read");
+            let copy = unfinished.path().join(source.file_name().expect("a file"));
+            fs::write(&copy, release.rename_classes(&text)).expect("it can be written");
+            javac.arg(copy);
+        }
         run("javac", &mut javac, b"", TOOL_LIMIT).expect_success();
         fs::rename(unfinished.keep(), &classes).expect("the directory can be renamed");
     }

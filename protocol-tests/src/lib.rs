@@ -36,8 +36,10 @@ pub mod racks;
 pub mod random;
 pub mod recording;
 pub mod recording_proxy;
+mod release;
 pub mod replicas;
 pub mod runner;
+pub mod share;
 mod skip;
 pub mod slow_disk;
 pub mod stock;
@@ -66,4 +68,5 @@ macro_rules! skip_unless_barnabas {
 
 pub use broker::{Broker, BrokerKind, is_barnabas_under_test};
 pub use random::SeededRandom;
+pub use release::KafkaRelease;
 pub use skip::skip;

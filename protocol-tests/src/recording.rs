@@ -8,10 +8,9 @@ use std::path::{Path, PathBuf};
 
 use crc_fast::CrcAlgorithm;
 
-use crate::installation::tools_dir;
 use crate::log_dirs::{names_in, utf8};
 use crate::transcript::Transcript;
-use crate::{Broker, BrokerKind};
+use crate::{Broker, BrokerKind, KafkaRelease};
 
 /// A hash of everything that Kafka's output depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +20,7 @@ impl Key {
     /// Begins with the names of Kafka's jars, which contain their versions, and the major version of
     /// Java, whose messages appear in Kafka's.
     pub fn of_kafka() -> Self {
-        let mut jars = names_in(&tools_dir().join("kafka"));
+        let mut jars = names_in(&KafkaRelease::selected().jars());
         jars.retain(|name| name.ends_with(".jar"));
         let java = java_major_version().unwrap_or_default();
         Self(0).with_data(jars.join("\n")).with_data(java)

@@ -2,13 +2,16 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 
 pub use crate::installation::tools_dir;
 pub use crate::java::java;
 use crate::log_dirs::utf8;
 pub(crate) use crate::process::TOOL_LIMIT as LIMIT;
 use crate::process::{Output, RunningProgram, run};
-use crate::{Broker, java};
+use crate::{Broker, KafkaRelease, java};
+
+const CLASSES: &str = include_str!("../../scripts/stock-tools/classes.txt");
 
 #[track_caller]
 pub fn kcat_with_input(broker: &Broker, arguments: &[&str], input: &[u8]) -> Output {
@@ -166,14 +169,19 @@ pub(crate) fn java_source_command(file: &str, bootstrap: &str, arguments: &[&str
     java::program(file, &[&[bootstrap], arguments].concat())
 }
 
+/// The main class of a tool in the selected release.
 pub(crate) fn tool_class(name: &str) -> &'static str {
-    let mut rows = include_str!("../../scripts/stock-tools/classes.txt").lines();
+    static RENAMED: LazyLock<String> = LazyLock::new(|| KafkaRelease::V4_4.rename_classes(CLASSES));
+    let mut rows = match KafkaRelease::selected() {
+        KafkaRelease::V4_1 => CLASSES.lines(),
+        KafkaRelease::V4_4 => RENAMED.lines(),
+    };
     rows.find_map(|row| row.strip_prefix(name)?.strip_prefix(' ')?.split(' ').next())
         .unwrap_or_else(|| panic!("no Java class is listed for the tool {name}"))
 }
 
 fn tool_command(name: &str, arguments: &[&str]) -> Command {
-    java::tool(tool_class(name), arguments)
+    java::tool(KafkaRelease::selected(), tool_class(name), arguments)
 }
 
 pub fn start_stock_tool(name: &str, arguments: &[&str]) -> RunningProgram {

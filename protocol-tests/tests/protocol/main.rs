@@ -12,6 +12,7 @@ mod installation;
 mod monitoring;
 mod operations;
 mod procedures;
+mod queues;
 mod requests;
 mod security;
 mod storage;

@@ -1,0 +1,3 @@
+//! Share groups, for which the model is Apache Kafka 4.4.
+
+mod reported_share_bugs_are_absent;
