@@ -107,8 +107,20 @@ impl From<Uuid> for uuid::Uuid {
 }
 
 /// The id of a topic. A topic that is deleted and created again gets another id (KIP-516).
-#[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug, Default)]
 pub(crate) struct TopicId(pub(crate) Uuid);
+
+impl From<uuid::Uuid> for TopicId {
+    fn from(id: uuid::Uuid) -> Self {
+        Self(id.into())
+    }
+}
+
+impl From<TopicId> for uuid::Uuid {
+    fn from(id: TopicId) -> Self {
+        id.0.into()
+    }
+}
 
 /// The id of a log directory (KIP-858).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug)]

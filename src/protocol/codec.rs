@@ -34,6 +34,17 @@ pub(crate) enum Malformed {
     Trailing,
     #[error("the message type or version is unknown")]
     Unknown,
+    #[error("the message has too many fields")]
+    TooManyFields,
+}
+
+/// What a decoded message may contain. Its fields may need many times the memory of their encoding.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limits {
+    /// The number of elements in all arrays together. Elements of one byte do not count.
+    pub(crate) elements: usize,
+    /// The length of a string after its malformed bytes are replaced.
+    pub(crate) string_bytes: usize,
 }
 
 /// Decodes the fields of a message in one version from untrusted bytes.
@@ -42,6 +53,8 @@ pub(crate) struct Reader<'a> {
     input: &'a [u8],
     version: i16,
     flexible: bool,
+    /// What the rest of the input may contain.
+    limits: Limits,
 }
 
 /// Encodes the fields of a message in one version.
@@ -78,7 +91,16 @@ impl<'a> Reader<'a> {
             input,
             version,
             flexible,
+            limits: Limits {
+                elements: usize::MAX,
+                string_bytes: usize::MAX,
+            },
         }
+    }
+
+    #[must_use]
+    pub(crate) fn with_limits(self, limits: Limits) -> Self {
+        Self { limits, ..self }
     }
 
     pub(crate) fn version(&self) -> i16 {
@@ -130,10 +152,12 @@ impl<'a> Reader<'a> {
         for _ in 0..self.unsigned_varint()? {
             let tag = self.unsigned_varint()?;
             let size = self.unsigned_varint()? as usize;
-            let mut field = Reader::new(self.take_bytes(size)?, self.version, true);
+            let input = self.take_bytes(size)?;
+            let mut field = Self { input, ..*self };
             if handle_field(tag, &mut field)? && !field.input.is_empty() {
                 return Err(Malformed::TagSize);
             }
+            self.limits = field.limits;
         }
         Ok(())
     }
@@ -171,7 +195,14 @@ impl<'a> Reader<'a> {
         let Some(length) = self.length(LengthWidth::Short)? else {
             return Ok(None);
         };
-        self.take_bytes(length).map(text::decode_lossy).map(Some)
+        if length > self.limits.string_bytes {
+            return Err(Malformed::Length);
+        }
+        let text = text::decode_lossy(self.take_bytes(length)?);
+        match text.len() > self.limits.string_bytes {
+            true => Err(Malformed::Length),
+            false => Ok(Some(text)),
+        }
     }
 }
 
@@ -427,6 +458,10 @@ impl<T: Field> Field for Option<Vec<T>> {
         let Some(length) = reader.length(LengthWidth::Int)? else {
             return Ok(None);
         };
+        if size_of::<T>() > 1 {
+            let left = reader.limits.elements.checked_sub(length);
+            reader.limits.elements = left.ok_or(Malformed::TooManyFields)?;
+        }
         let affordable = reader.input.len() / size_of::<T>().max(1);
         let mut items = Vec::with_capacity(length.min(affordable));
         for _ in 0..length {

@@ -14,7 +14,8 @@
 //! - `alter_partition`: the AlterPartition requests that leaders send.
 //! - `records`: record batches and their records.
 //! - `codec`: encodes and decodes the messages that the `kafka_protocol` crate does not have.
-//! - `inspect`: the fields of these messages, for printing.
+//! - `newer`: requests and responses of which that crate lacks the newest versions.
+//! - `inspect`: the fields of messages, for printing.
 //! - `error`: error codes and refusals.
 //! - `subscription`: subscriptions and assignments of consumer groups.
 //! - `otlp`: the metrics that clients push.
@@ -31,6 +32,8 @@ pub(crate) mod follower_fetch;
 pub(crate) mod frame;
 pub(crate) mod header;
 pub(crate) mod inspect;
+#[allow(dead_code, unused_imports, reason = "TEMPORARY: the callers follow")]
+pub(crate) mod newer;
 pub(crate) mod otlp;
 pub(crate) mod process_check;
 pub(crate) mod produce;

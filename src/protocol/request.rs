@@ -25,7 +25,7 @@ use super::text::{self, STRING_BYTES_MAX};
 /// Maximum number of reads while a body is decoded; a field takes one or two reads. An OffsetCommit
 /// for 600,000 partitions stays below the limit. The smallest fields, decoded up to this limit,
 /// take less than 300 MB.
-const READS_MAX: u32 = 4 << 20;
+pub(super) const READS_MAX: u32 = 4 << 20;
 
 /// Decodes the body of a request.
 pub(crate) fn decode<R: Decodable>(body: &Bytes, version: i16) -> anyhow::Result<R> {
