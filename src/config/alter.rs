@@ -13,6 +13,7 @@ use super::key::{self, ConfigKey, UpdateMode};
 use super::properties;
 use super::quota::DYNAMIC_ONLY_KEYS;
 use super::raw_options::RawOptions;
+use super::share;
 use super::topic::{self, TOPIC_KEYS};
 use super::value::{self, ConfigType, OptionType};
 
@@ -230,7 +231,9 @@ pub(crate) fn check_group(
     refuse_unknown_names(GROUP_KEYS, new_values, |name| {
         ConfigError::invalid_config(format!("Unknown group config name: {name}"))
     })?;
-    broker.group_config(new_values)?.check_bounds(broker)
+    let group = broker.group_config(new_values)?;
+    share::check_bounds(new_values, broker)?;
+    group.check_bounds(broker)
 }
 
 /// Checks the new options of a client metrics subscription.

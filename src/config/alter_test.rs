@@ -32,6 +32,23 @@ const EXPECTED_DIFFERENCES: &[(&str, &str)] = &[
         "42 These security configs can be dynamically updated only per-listener using the listener \
       prefix: HashSet(",
     ),
+    // The options of share groups have the texts of Kafka 4.4.
+    (
+        "0~share.record.lock.duration.ms~1000",
+        "40 share.record.lock.duration.ms must be in the range 15000 to 60000 inclusive.",
+    ),
+    (
+        "0~share.record.lock.duration.ms~100000",
+        "40 share.record.lock.duration.ms must be in the range 15000 to 60000 inclusive.",
+    ),
+    (
+        "0~share.session.timeout.ms~60001",
+        "40 share.session.timeout.ms must be in the range 45000 to 60000 inclusive.",
+    ),
+    (
+        "0~share.heartbeat.interval.ms~4999",
+        "40 share.heartbeat.interval.ms must be in the range 5000 to 15000 inclusive.",
+    ),
     // There is no class path in which the class could be missing.
     ("0~metric.reporters~nosuch", "0 "),
 ];

@@ -278,15 +278,32 @@ impl BrokerConfig {
                 )));
             }
         }
-        let lock = "group.share.record.lock.duration.ms";
-        self.require_at_least(lock, "group.share.min.record.lock.duration.ms")?;
-        self.require_at_least("group.share.max.record.lock.duration.ms", lock)?;
-        self.require_at_least("group.share.max.share.sessions", "group.share.max.size")?;
+        self.check_share_groups()?;
         self.require_at_most(
             "group.streams.num.standby.replicas",
             "group.streams.max.standby.replicas",
         )?;
         self.check_assignors()
+    }
+
+    fn check_share_groups(&self) -> Result<(), ConfigError> {
+        let names = |rest: &str| ["min.", "", "max."].map(|it| format!("group.share.{it}{rest}"));
+        let [least, own, most] = names("assignment.interval.ms");
+        self.require_at_least(&most, &least)?;
+        self.require_at_least(&own, &least)?;
+        self.require_at_most(&own, &most)?;
+        for rest in ["delivery.count.limit", "partition.max.record.locks"] {
+            let [least, own, most] = names(rest);
+            // Kafka 4.1 has no such maximum, and its files must stay valid.
+            if self.given.contains_key(&most) {
+                self.require_at_least(&most, &own)?;
+            }
+            self.require_at_least(&own, &least)?;
+        }
+        let [least, own, most] = names("record.lock.duration.ms");
+        self.require_at_least(&own, &least)?;
+        self.require_at_least(&most, &own)?;
+        self.require_at_least("group.share.max.share.sessions", "group.share.max.size")
     }
 
     pub(super) fn integer_value(&self, name: &str) -> Option<i64> {

@@ -280,7 +280,8 @@ pub(crate) fn describe_group(own: &OptionValues, config: &BrokerConfig) -> Vec<C
         let synonyms = vec![synonym(key.name, text, source, key.is_sensitive())];
         entry(key, key.name, value, false, synonyms)
     };
-    sorted_like_kafka(GROUP_KEYS.iter().map(describe))
+    let shown = |key: &&ConfigKey| !key.is_internal() || own.contains_key(key.name);
+    sorted_like_kafka(GROUP_KEYS.iter().filter(shown).map(describe))
 }
 
 /// Describes the options of a client metrics subscription. A missing one has the defaults.

@@ -4,8 +4,9 @@
 use super::OptionValues;
 use super::broker_keys::BrokerConfig;
 use super::describe::{self, ConfigEntry, ConfigLayers, ConfigSynonym};
-use super::properties;
 use super::raw_options::RawOptions;
+use super::table_test::newer_rows;
+use super::{order, properties};
 
 const PROPERTIES: &str = include_str!("testdata/described.properties");
 const RECORDED: &str = include_str!("testdata/kafka-4.1.2-described.tsv");
@@ -108,8 +109,21 @@ fn recorded(title: &str) -> Vec<&'static str> {
 }
 
 fn assert_described_like_kafka(title: &str, entries: &[ConfigEntry]) {
+    // `table_test` compares the options of share groups that Kafka 4.1 lacks or has in another form.
+    let is_older = |name: &str| newer_rows().all(|row| row[1] != name);
+    let mut kafkas = recorded(title);
+    let name_of = |line: &'static str| line.split('\t').next().unwrap();
+    let mut entries = entries.to_vec();
+    if ["node", "group"].iter().any(|kind| title.starts_with(kind)) {
+        kafkas.retain(|line| is_older(name_of(line)));
+        // The order depends on the number of options.
+        let mut sorted = entries.clone();
+        order::sort_like_kafka(&mut sorted, |entry| &entry.name);
+        assert_eq!(entries, sorted, "{title}");
+        entries.retain(|entry| is_older(&entry.name));
+        order::sort_like_kafka(&mut entries, |entry| &entry.name);
+    }
     let ours: Vec<String> = entries.iter().map(format_entry).collect();
-    let kafkas = recorded(title);
     for (our, kafka) in ours.iter().zip(&kafkas) {
         assert_eq!(our, kafka, "{title}");
     }

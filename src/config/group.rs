@@ -3,6 +3,7 @@
 use super::broker_keys::BrokerConfig;
 use super::error::ConfigError;
 use super::key::config_keys;
+use super::share::DEAD_LETTER_TOPIC;
 
 config_keys! {
     /// The configuration of a group, with values inherited from the broker.
@@ -15,22 +16,40 @@ config_keys! {
     /// A member leaves the consumer group when no heartbeat has come from it for this long.
     "consumer.session.timeout.ms" consumer_session_timeout_ms: i32 = "45000", AtLeast(1), Dynamic
         from ["group.consumer.session.timeout.ms"];
+    /// Whether dead letters contain the key and the value of their records.
+    "errors.deadletterqueue.copy.record.enable": bool = "false", Any, Dynamic;
+    /// The topic for the records that the share group rejects or has delivered too often; empty for none.
+    "errors.deadletterqueue.topic.name"
+        errors_deadletterqueue_topic_name: String = "", Any, Dynamic;
+    /// The shortest time between two assignments of the share group.
+    "share.assignment.interval.ms": i32 = "1000", AtLeast(0), Dynamic
+        from ["group.share.assignment.interval.ms"];
+    /// Whether other threads compute the assignments of the share group.
+    "share.assignor.offload.enable": bool = "true", Any, Dynamic
+        from ["group.share.assignor.offload.enable"], Internal, Inert;
     /// The position at which a share group without offsets begins: `latest`, `earliest`, or
     /// `by_duration:` with an ISO 8601 duration.
-    "share.auto.offset.reset": String = "latest", OffsetReset, Dynamic, Share;
+    "share.auto.offset.reset": String = "latest", OffsetReset, Dynamic;
+    /// The number of times that the share group gets a record before it is archived.
+    "share.delivery.count.limit": i32 = "5", AtLeast(2), Dynamic
+        from ["group.share.delivery.count.limit"];
     /// The interval at which members of the share group send heartbeats.
     "share.heartbeat.interval.ms" share_heartbeat_interval_ms: i32 = "5000", AtLeast(1), Dynamic
-        from ["group.share.heartbeat.interval.ms"], Share;
+        from ["group.share.heartbeat.interval.ms"];
     /// Whether the share group reads records of open and aborted transactions.
     "share.isolation.level": String =
-        "read_uncommitted", OneOf(&["read_committed", "read_uncommitted"]), Dynamic, Share;
+        "read_uncommitted", OneOf(&["read_committed", "read_uncommitted"]), Dynamic;
+    /// The number of offsets of one partition from the first unfinished record to the last delivered one.
+    "share.partition.max.record.locks": i32 = "2000", AtLeast(100), Dynamic
+        from ["group.share.partition.max.record.locks"];
     /// The time for which a consumer holds a record before others can get it.
-    "share.record.lock.duration.ms"
-        share_record_lock_duration_ms: i32 = "30000", AtLeast(1000), Dynamic
-        from ["group.share.record.lock.duration.ms"], Share;
+    "share.record.lock.duration.ms": i32 = "30000", AtLeast(1000), Dynamic
+        from ["group.share.record.lock.duration.ms"];
+    /// Whether consumers may renew the locks of their records.
+    "share.renew.acknowledge.enable": bool = "true", Any, Dynamic;
     /// A member leaves the share group when no heartbeat has come from it for this long.
     "share.session.timeout.ms" share_session_timeout_ms: i32 = "45000", AtLeast(1), Dynamic
-        from ["group.share.session.timeout.ms"], Share;
+        from ["group.share.session.timeout.ms"];
     /// The interval at which members of the streams group send heartbeats.
     "streams.heartbeat.interval.ms" streams_heartbeat_interval_ms: i32 = "5000", AtLeast(1), Dynamic
         from ["group.streams.heartbeat.interval.ms"], Streams;
@@ -89,11 +108,17 @@ impl GroupConfig {
                 ));
             }
         }
+        if self.errors_deadletterqueue_topic_name.starts_with("__") {
+            return refuse(format!(
+                "{DEAD_LETTER_TOPIC}: DLQ topic name must not start with '__'"
+            ));
+        }
         Ok(())
     }
 
-    /// The options for which a broker sets limits, in the order in which Kafka checks them.
-    fn bounded_options(&self) -> [(&'static str, i32); 8] {
+    /// The options for which a broker sets limits, in the order in which Kafka checks them. Those of
+    /// share groups are in [`super::share`].
+    fn bounded_options(&self) -> [(&'static str, i32); 5] {
         [
             (
                 "consumer.heartbeat.interval.ms",
@@ -102,15 +127,6 @@ impl GroupConfig {
             (
                 "consumer.session.timeout.ms",
                 self.consumer_session_timeout_ms,
-            ),
-            (
-                "share.heartbeat.interval.ms",
-                self.share_heartbeat_interval_ms,
-            ),
-            ("share.session.timeout.ms", self.share_session_timeout_ms),
-            (
-                "share.record.lock.duration.ms",
-                self.share_record_lock_duration_ms,
             ),
             (
                 "streams.heartbeat.interval.ms",

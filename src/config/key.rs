@@ -31,7 +31,8 @@ impl ConfigKey {
 
     /// Whether responses contain the option only if it is set.
     pub(crate) fn is_internal(&self) -> bool {
-        self.flags.contains(&Flag::Internal) || self.flags.contains(&Flag::Own)
+        let is_hidden = |flag: &Flag| matches!(flag, Flag::Internal | Flag::Own | Flag::Newer);
+        self.flags.iter().any(is_hidden)
     }
 
     /// Why the option has no effect in this release, if so. It is accepted and described all the
@@ -92,20 +93,22 @@ pub(crate) enum DefaultValue {
     Text(&'static str),
 }
 
-/// Special properties of an option. All but `Internal` and `Own` are reasons why it has no effect.
+/// Special properties of an option. All after `Newer` are reasons why it has no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Flag {
     /// The option is not public, and is described only if it is set.
     Internal,
     /// Apache Kafka does not have the option. It is described only if it is set.
     Own,
+    /// Kafka 4.1 refuses the option. It is described only if it is set, since tools copy all options
+    /// of a topic to other clusters.
+    Newer,
     /// The option tunes a mechanism of Apache Kafka that this broker does not have.
     Inert,
     /// The option concerns the Java virtual machine or names a Java class.
     Java,
     Kerberos,
     Assertions,
-    Share,
     Streams,
     Tiered,
 }
@@ -113,12 +116,11 @@ pub(crate) enum Flag {
 impl Flag {
     fn no_effect_reason(self) -> Option<&'static str> {
         match self {
-            Self::Internal | Self::Own => None,
+            Self::Internal | Self::Own | Self::Newer => None,
             Self::Inert => Some("the implementation does not need it"),
             Self::Java => Some("there is no Java virtual machine"),
             Self::Kerberos => Some("Kerberos is not supported"),
             Self::Assertions => Some("this release does not request tokens with JWT assertions"),
-            Self::Share => Some("this release does not support share groups"),
             Self::Streams => Some("this release does not support streams groups"),
             Self::Tiered => Some("this release does not support tiered storage"),
         }

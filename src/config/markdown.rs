@@ -165,6 +165,7 @@ fn table_row(key: &ConfigKey) -> String {
     };
     let note = match key.without_effect() {
         Some(reason) => format!(" *No effect: {reason}.*"),
+        None if key.flags.contains(&Flag::Newer) => " *Described only if it is set.*".to_owned(),
         None if key.flags.contains(&Flag::Own) => " *Not an option of Apache Kafka.*".to_owned(),
         None => String::new(),
     };

@@ -14,6 +14,7 @@
 //! - [`broker_keys`]: the table of the options of a broker
 //! - [`topic`]: the options of a topic
 //! - [`group`]: the options of a group
+//! - [`share`]: the values that apply to a share group, within the limits of the broker
 //! - [`client_metrics`]: the options of a subscription to client metrics
 //! - [`quota`]: the tables of quotas
 //! - [`broker`]: values that follow from several options of a broker
@@ -68,6 +69,7 @@ pub(crate) mod raw_options;
 mod replica_selector;
 pub(crate) mod roles;
 pub(crate) mod sasl;
+pub(crate) mod share;
 pub(crate) mod spelling;
 pub(crate) mod system_properties;
 #[cfg(test)]

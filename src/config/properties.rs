@@ -288,12 +288,7 @@ pub(crate) fn with_single_node_defaults(given: &[(String, String)]) -> Vec<(Stri
 
 /// Whether the configuration files of Kafka set the option to this value.
 pub(super) fn is_image_default(name: &str, value: &str) -> bool {
-    let is_share_topic = [
-        "share.coordinator.state.topic.replication.factor",
-        "share.coordinator.state.topic.min.isr",
-    ];
     SINGLE_NODE_DEFAULTS.contains(&(name, value))
-        || (is_share_topic.contains(&name) && value == "1")
 }
 
 /// The data directory of a node without a file.

@@ -1,4 +1,5 @@
-//! Compares the tables of options with those that Apache Kafka 4.1.2 reports.
+//! Compares the tables of options with those that Apache Kafka 4.1.2 reports, and for share groups
+//! Apache Kafka 4.4.0.
 
 use super::broker_keys::BROKER_KEYS;
 use super::client_metrics::{CLIENT_METRICS_KEYS, ClientMetricsConfig};
@@ -9,6 +10,20 @@ use super::topic::TOPIC_KEYS;
 use super::{BrokerConfig, TopicConfig};
 
 const KAFKA: &str = include_str!("testdata/kafka-4.1.2-configs.tsv");
+/// The options of share groups that are new or different in Kafka 4.4.0.
+const NEWER: &str = include_str!("testdata/kafka-4.4.0-share-configs.tsv");
+/// The options that keep the rules of Kafka 4.1, since its files must stay valid.
+const UNCHANGED: [&str; 3] = [
+    "group.share.assignors",
+    "group.share.enable",
+    "share.coordinator.snapshot.update.records.per.snapshot",
+];
+
+/// The rows of the options that follow Kafka 4.4.0, as their fields.
+pub(super) fn newer_rows() -> impl Iterator<Item = Vec<&'static str>> {
+    let rows = NEWER.lines().skip(1).map(|row| row.split('\t').collect());
+    rows.filter(|row: &Vec<_>| !UNCHANGED.contains(&row[1]))
+}
 
 fn tables() -> [(&'static str, &'static [ConfigKey]); 7] {
     [
@@ -56,7 +71,7 @@ fn format_key(scope: &str, key: &ConfigKey) -> String {
         &key.valid.describe(),
         mode,
         &key.is_sensitive().to_string(),
-        &key.is_internal().to_string(),
+        &key.flags.contains(&Flag::Internal).to_string(),
         &synonyms,
     ]
     .join("\t")
@@ -71,13 +86,17 @@ fn the_option_tables_equal_those_of_kafka() {
             of_kafka.map(|key| format_key(scope, key))
         })
         .collect();
-    let mut kafkas: Vec<&str> = KAFKA.lines().skip(1).collect();
+    let is_replaced =
+        |row: &str| newer_rows().any(|it| row.split('\t').take(2).eq(it[..2].to_vec()));
+    let older = KAFKA.lines().skip(1).filter(|row| !is_replaced(row));
+    let newer = newer_rows().map(|row| row.join("\t"));
+    let mut kafkas: Vec<String> = older.map(str::to_owned).chain(newer).collect();
     ours.sort_unstable();
     kafkas.sort_unstable();
-    assert_eq!(ours.len(), 391);
-    for (our, kafka) in ours.iter().zip(kafkas) {
+    for (our, kafka) in ours.iter().zip(&kafkas) {
         assert_eq!(our, kafka);
     }
+    assert_eq!(ours.len(), kafkas.len());
 }
 
 #[test]

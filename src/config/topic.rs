@@ -34,6 +34,8 @@ config_keys! {
     /// The time for which tombstones stay in a compacted log.
     "delete.retention.ms" delete_retention_ms: i64 = "86400000", AtLeast(0), Dynamic
         from ["log.cleaner.delete.retention.ms"];
+    /// Whether share groups may use the topic for their dead letters.
+    "errors.deadletterqueue.group.enable": bool = "false", Any, Dynamic, Newer;
     /// The time after which the files of a deleted segment are removed from the disk.
     "file.delete.delay.ms" file_delete_delay_ms: i64 = "60000", AtLeast(0), Dynamic
         from ["log.segment.delete.delay.ms"];

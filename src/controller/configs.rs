@@ -31,7 +31,9 @@ impl ControllerState {
         let decision = self.alter_resources(&request.resources, |resource, changes| {
             self.change_configs(resource, changes)
         })?;
-        Ok(decision.without_records_if(request.validate_only))
+        let mut decision = decision.without_records_if(request.validate_only);
+        self.enable_dead_letters(&mut decision.records);
+        Ok(decision)
     }
 
     /// Handles AlterConfigs: replaces all configs of the resources.
@@ -42,7 +44,9 @@ impl ControllerState {
         let decision = self.alter_resources(&request.resources, |resource, options| {
             self.replace_configs(resource, options)
         })?;
-        Ok(decision.without_records_if(request.validate_only))
+        let mut decision = decision.without_records_if(request.validate_only);
+        self.enable_dead_letters(&mut decision.records);
+        Ok(decision)
     }
 
     pub(super) fn new_topic_configs(

@@ -1,16 +1,20 @@
 //! Tests of configs, features and producer ids.
 
-use crate::base::ProducerId;
+use crate::base::{NodeId, ProducerId};
+use crate::config::share::DEAD_LETTER_TOPIC;
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::protocol::error::ErrorCode::{
     InvalidConfig, InvalidUpdateVersion, StaleBrokerEpoch, UnknownTopicOrPartition,
 };
+use crate::protocol::error::Refusal;
 
 use super::requests::{
     AllocateProducerIds, AlterConfigs, ConfigChange, ConfigOp, FeatureUpdate, ProducerIdBlock,
     UpdateFeatures, UpgradeType,
 };
-use super::testkit::{TestCluster, assert_refused, cluster_with_brokers, config, new_topic};
+use super::testkit::{
+    TestCluster, assert_refused, cluster_with_brokers, cluster_with_settings, config, new_topic,
+};
 
 #[test]
 fn each_producer_id_block_is_allocated_only_once() {
@@ -150,10 +154,70 @@ fn invalid_feature_updates_get_the_error_messages_of_kafka() {
         assert_refused(update(name, level, kind), InvalidUpdateVersion, &message);
     }
     assert_eq!(update("metadata.version", 27, Upgrade), Ok(()));
-    assert_eq!(update("share.version", 1, Upgrade), Ok(()));
+    assert_eq!(update("share.version", 2, Upgrade), Ok(()));
     assert_eq!(update("group.version", 0, SafeDowngrade), Ok(()));
     let features = &cluster.story.machine.image().features;
-    assert_eq!(features.feature_level("share.version"), 1);
+    assert_eq!(features.feature_level("share.version"), 2);
     assert_eq!(features.feature_level("group.version"), 0);
     cluster.check_reload();
+}
+
+fn share_level(cluster: &TestCluster) -> i16 {
+    let features = &cluster.story.machine.image().features;
+    features.feature_level("share.version")
+}
+
+fn update_share_level(
+    cluster: &mut TestCluster,
+    level: i16,
+    kind: UpgradeType,
+) -> Result<(), Refusal> {
+    let name = "share.version".to_owned();
+    cluster.send(UpdateFeatures {
+        updates: vec![FeatureUpdate { name, level, kind }],
+        validate_only: false,
+        other_voters: Vec::new(),
+        has_identified_voters: true,
+    })
+}
+
+#[test]
+fn a_dead_letter_topic_raises_the_level_of_share_groups_only_on_a_node_that_is_alone() {
+    // The only voter at the start, the number of other brokers, the level before and after.
+    for (is_only_voter, others, before, after) in [
+        (true, 0, 1, 2),
+        (true, 0, 0, 0),
+        (true, 1, 1, 1),
+        (false, 0, 1, 1),
+    ] {
+        let mut cluster = cluster_with_settings(|it| {
+            (it.node_id, it.started_as_only_voter) = (NodeId(1), is_only_voter);
+        });
+        for id in 1..=1 + others {
+            cluster.start_broker(id, -1);
+        }
+        update_share_level(&mut cluster, before, UpgradeType::SafeDowngrade).unwrap();
+        let (group, option) = (Resource::new(ResourceType::Group, "g"), DEAD_LETTER_TOPIC);
+        cluster.set_config(group.clone(), option, Some("")).unwrap();
+        assert_eq!(share_level(&cluster), before);
+        cluster.set_config(group, option, Some("dlq.g")).unwrap();
+        assert_eq!(share_level(&cluster), after);
+        cluster.check_reload();
+    }
+}
+
+#[test]
+fn a_broker_of_an_earlier_release_keeps_the_level_of_share_groups_from_rising() {
+    let (mut cluster, [_]) = cluster_with_brokers([1]);
+    let mut earlier = cluster.registration(2, -1);
+    let mut features = earlier.features.iter_mut();
+    let share = features.find(|it| it.name == "share.version").unwrap();
+    share.max_supported_version = 1;
+    cluster.send(earlier).unwrap();
+    let refusal = update_share_level(&mut cluster, 2, UpgradeType::Upgrade).unwrap_err();
+    assert!(
+        refusal
+            .message_or_default()
+            .ends_with("Broker 2 only supports versions 0-1")
+    );
 }

@@ -2,12 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use tracing::warn;
+
 use crate::base::NodeId;
 use crate::config::order;
+use crate::config::share::DEAD_LETTER_TOPIC;
 use crate::metadata::image::brokers::SupportedLevels;
+use crate::metadata::image::configs::ResourceType;
 use crate::metadata::image::features::{
-    ELIGIBLE_LEADER_REPLICAS_VERSION, GROUP_VERSION, KRAFT_VERSION, SHARE_VERSION, STREAMS_VERSION,
-    TRANSACTION_VERSION,
+    DEAD_LETTERS_LEVEL, ELIGIBLE_LEADER_REPLICAS_VERSION, GROUP_VERSION, KRAFT_VERSION,
+    SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION,
 };
 use crate::metadata::record::{ClearElrRecord, FeatureLevelRecord, NoOpRecord, Record};
 use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
@@ -17,7 +21,7 @@ use super::decision::{ControllerResult, Decision};
 use super::requests::{FeatureUpdate, UpdateFeatures, UpgradeType};
 use super::state::ControllerState;
 
-/// The range of levels of each feature that Kafka 4.1 supports.
+/// The range of levels of each feature that Kafka 4.1 supports, and for share groups Kafka 4.4.
 pub(crate) const SUPPORTED_FEATURES: [(&str, SupportedLevels); 6] = [
     (GROUP_VERSION, SupportedLevels { min: 0, max: 1 }),
     (TRANSACTION_VERSION, SupportedLevels { min: 0, max: 2 }),
@@ -33,7 +37,7 @@ pub(crate) const SUPPORTED_FEATURES: [(&str, SupportedLevels); 6] = [
             max: MetadataVersion::NEWEST.0,
         },
     ),
-    (SHARE_VERSION, SupportedLevels { min: 0, max: 1 }),
+    (SHARE_VERSION, SupportedLevels { min: 0, max: 2 }),
 ];
 
 /// Dependencies between features: (feature, level, required feature, its minimum level). The
@@ -124,6 +128,38 @@ impl ControllerState {
             return Ok(Vec::new());
         }
         Ok(self.feature_level_records(name, level))
+    }
+
+    /// Adds the level for dead-letter topics to records that give a group such a topic, if this node
+    /// is alone and share groups are enabled. A cluster may still have to return to Kafka 4.1.
+    pub(super) fn enable_dead_letters(&self, records: &mut Vec<Record>) {
+        let names_topic = |record: &Record| {
+            matches!(record, Record::Config(it)
+                if it.resource_type == ResourceType::Group.code()
+                    && it.name == DEAD_LETTER_TOPIC
+                    && it.value.as_deref().is_some_and(|topic| !topic.trim().is_empty()))
+        };
+        let level = self.finalized_level(SHARE_VERSION);
+        if level >= DEAD_LETTERS_LEVEL || !records.iter().any(names_topic) {
+            return;
+        }
+        if level > 0 && self.is_alone() {
+            records.extend(self.feature_level_records(SHARE_VERSION, DEAD_LETTERS_LEVEL));
+            return;
+        }
+        warn!(
+            "{DEAD_LETTER_TOPIC} has no effect while {SHARE_VERSION} is {level}; to change that, run \
+             `barnabas features upgrade --feature {SHARE_VERSION}={DEAD_LETTERS_LEVEL}`"
+        );
+    }
+
+    /// Whether this node is the only broker and the only controller that the cluster has registered.
+    fn is_alone(&self) -> bool {
+        let id = self.settings.node_id;
+        let controllers = self.image.controllers.sorted();
+        self.settings.started_as_only_voter
+            && matches!(self.image.brokers.sorted()[..], [only] if only.id == id)
+            && controllers.iter().all(|it| it.id == id)
     }
 
     fn finalized_level(&self, name: &str) -> i16 {

@@ -43,6 +43,7 @@ impl ConfigRules for TestConfigRules {
                 name,
                 "cleanup.policy" | "min.insync.replicas" | "retention.ms"
             ) || name == "unclean.leader.election.enable"
+                || name == crate::config::share::DEAD_LETTER_TOPIC
         };
         let Some(name) = all.keys().find(|name| !known(name)) else {
             return Ok(());

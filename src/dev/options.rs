@@ -176,7 +176,7 @@ impl NodeOptions<'_> {
     }
 }
 
-fn defaults(brokers: usize) -> [(&'static str, String); 7] {
+fn defaults(brokers: usize) -> [(&'static str, String); 10] {
     let replicas = brokers.min(3);
     [
         ("default.replication.factor", replicas),
@@ -184,9 +184,15 @@ fn defaults(brokers: usize) -> [(&'static str, String); 7] {
         ("transaction.state.log.replication.factor", replicas),
         // Transactions outlast the loss of a node.
         ("transaction.state.log.min.isr", (replicas - 1).max(1)),
+        ("share.coordinator.state.topic.replication.factor", replicas),
+        (
+            "share.coordinator.state.topic.min.isr",
+            (replicas - 1).max(1),
+        ),
         // Each reset creates these topics again.
         ("offsets.topic.num.partitions", 5),
         ("transaction.state.log.num.partitions", 5),
+        ("share.coordinator.state.topic.num.partitions", 5),
         ("group.initial.rebalance.delay.ms", 0),
     ]
     .map(|(name, value)| (name, value.to_string()))

@@ -12,13 +12,14 @@ use super::record::{
 };
 use super::version::{METADATA_VERSION, MetadataVersion};
 
-/// The features that Kafka 4.1 finalizes in a new cluster. Disabled features have no record.
+/// The features of a cluster that formats itself: those of a new cluster of Kafka 4.1, and the
+/// highest level of share groups that this release of Kafka supports.
 pub(crate) fn default_feature_records() -> Vec<Record> {
     feature_records(&[
         (METADATA_VERSION, MetadataVersion::NEWEST.0),
         (ELIGIBLE_LEADER_REPLICAS_VERSION, 1),
         (GROUP_VERSION, 1),
-        (SHARE_VERSION, 0),
+        (SHARE_VERSION, 1),
         (TRANSACTION_VERSION, 2),
     ])
 }
@@ -119,7 +120,7 @@ mod tests {
     #[test]
     fn the_default_features_form_a_valid_image() {
         let image = image_from_records(&bootstrap_records(default_feature_records(), 1));
-        assert_eq!(image.features.feature_level(SHARE_VERSION), 0);
+        assert_eq!(image.features.feature_level(SHARE_VERSION), 1);
         assert!(image.features.elr_enabled());
         assert_rebuild_is_equal(&image);
     }

@@ -51,7 +51,7 @@ pub(crate) const FEATURES: [Feature; 6] = [
     },
     Feature {
         name: SHARE_VERSION,
-        newest: 1,
+        newest: 2,
         default: (0, NEVER),
     },
     Feature {
@@ -129,13 +129,15 @@ mod tests {
     }
 
     #[test]
-    fn the_default_levels_are_those_of_a_new_cluster() {
+    fn a_cluster_that_formats_itself_has_the_default_levels_and_share_groups() {
         let newest = MetadataVersion::NEWEST;
         let levels = FEATURES
             .iter()
             .filter(|feature| feature.name != KRAFT_VERSION);
         let levels = levels.map(|feature| (feature.name, feature.default_level(newest)));
-        let levels: Vec<_> = levels.chain([(METADATA_VERSION, newest.0)]).collect();
+        let levels: Vec<_> = levels
+            .chain([(METADATA_VERSION, newest.0), (SHARE_VERSION, 1)])
+            .collect();
         assert_eq!(feature_records(&levels), default_feature_records());
     }
 }

@@ -27,6 +27,7 @@ use crate::log::dirs::LogDirs;
 use crate::log::dirs::log_dir::LockedDir;
 use crate::log::layout::LOCK;
 use crate::metadata::bootstrap;
+use crate::metadata::image::features::{DEAD_LETTERS_LEVEL, SHARE_VERSION};
 use crate::metadata::record::{ProducerIdsRecord, Record};
 use crate::os::disk::Disk;
 use crate::os::random;
@@ -82,6 +83,8 @@ impl Node {
         if let Some(dev) = &dev {
             // Empty directories deserve no warning here.
             plan.empty_dirs.clear();
+            let dead_letters = [(SHARE_VERSION, DEAD_LETTERS_LEVEL)];
+            first_records.extend(bootstrap::feature_records(&dead_letters));
             first_records.push(Record::from(ProducerIdsRecord {
                 broker_id: NodeId(-1),
                 broker_epoch: -1,

@@ -76,70 +76,130 @@ macro_rules! group_keys {
 
     // Share groups
     /// The assignor of share groups.
-    "group.share.assignors" group_share_assignors: Vec<String> = "simple", Any, ReadOnly, Share;
+    "group.share.assignors" group_share_assignors: Vec<String> = "simple", Any, ReadOnly;
+    /// The shortest time between two assignments of a share group.
+    "group.share.assignment.interval.ms"
+        group_share_assignment_interval_ms: i32 = "1000", AtLeast(0), ClusterWide;
+    /// Whether other threads compute the assignments of share groups.
+    "group.share.assignor.offload.enable": bool = "true", Any, ClusterWide, Internal, Inert;
     /// The number of times that a record is delivered before it is archived.
-    "group.share.delivery.count.limit": i32 = "5", Between(2, 10), ReadOnly, Share;
-    /// Whether share groups are served.
-    "group.share.enable": bool = "false", Any, ReadOnly, Internal, Share;
+    "group.share.delivery.count.limit"
+        group_share_delivery_count_limit: i32 = "5", Between(2, 10), ReadOnly;
+    /// The class that writes to dead-letter topics.
+    "group.share.dlq.manager.class.name": String =
+        "org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager",
+        Any, ReadOnly, Internal, Java;
+    /// Whether share groups are served although the feature `share.version` has the level 0.
+    "group.share.enable" group_share_enable: bool = "false", Any, ReadOnly, Internal;
     /// The interval at which members of share groups send heartbeats.
-    "group.share.heartbeat.interval.ms": i32 = "5000", AtLeast(1), ReadOnly, Share;
+    "group.share.heartbeat.interval.ms"
+        group_share_heartbeat_interval_ms: i32 = "5000", AtLeast(1), ReadOnly;
+    /// The time after which a share partition whose initialization had no outcome is initialized again.
+    "group.share.initialize.retry.interval.ms"
+        group_share_initialize_retry_interval_ms: i32 = "30000", AtLeast(1), ReadOnly, Internal;
+    /// The longest assignment interval that can be set for a share group.
+    "group.share.max.assignment.interval.ms"
+        group_share_max_assignment_interval_ms: i32 = "15000", AtLeast(0), ReadOnly;
+    /// The highest limit of deliveries that can be set for a share group.
+    "group.share.max.delivery.count.limit"
+        group_share_max_delivery_count_limit: i32 = "10", Between(5, 25), ReadOnly;
     /// The longest heartbeat interval that can be set for a share group.
-    "group.share.max.heartbeat.interval.ms": i32 = "15000", AtLeast(1), ReadOnly, Share;
+    "group.share.max.heartbeat.interval.ms"
+        group_share_max_heartbeat_interval_ms: i32 = "15000", AtLeast(1), ReadOnly;
+    /// The most record locks that can be set for a share group. If it is not set, it is at least
+    /// `group.share.partition.max.record.locks`.
+    "group.share.max.partition.max.record.locks"
+        group_share_max_partition_max_record_locks: i32 = "4000", Between(2000, 10_000), ReadOnly;
     /// The longest record lock that can be set for a share group.
-    "group.share.max.record.lock.duration.ms": i32 =
-        "60000", Between(30_000, 3_600_000), ReadOnly, Share;
+    "group.share.max.record.lock.duration.ms"
+        group_share_max_record_lock_duration_ms: i32 =
+            "60000", Between(30_000, 3_600_000), ReadOnly;
     /// The longest session timeout that can be set for a share group.
-    "group.share.max.session.timeout.ms": i32 = "60000", AtLeast(1), ReadOnly, Share;
+    "group.share.max.session.timeout.ms"
+        group_share_max_session_timeout_ms: i32 = "60000", AtLeast(1), ReadOnly;
     /// The number of share sessions that the broker keeps.
-    "group.share.max.share.sessions": i32 = "2000", AtLeast(1), ReadOnly, Share;
+    "group.share.max.share.sessions"
+        group_share_max_share_sessions: i32 = "2000", AtLeast(1), ReadOnly;
     /// The largest number of members of a share group.
-    "group.share.max.size": i32 = "200", Between(1, 1000), ReadOnly, Share;
+    "group.share.max.size" group_share_max_size: i32 = "200", Between(1, 1000), ReadOnly;
+    /// The shortest assignment interval that can be set for a share group.
+    "group.share.min.assignment.interval.ms"
+        group_share_min_assignment_interval_ms: i32 = "0", AtLeast(0), ReadOnly;
+    /// The lowest limit of deliveries that can be set for a share group.
+    "group.share.min.delivery.count.limit"
+        group_share_min_delivery_count_limit: i32 = "2", Between(2, 5), ReadOnly;
     /// The shortest heartbeat interval that can be set for a share group.
-    "group.share.min.heartbeat.interval.ms": i32 = "5000", AtLeast(1), ReadOnly, Share;
+    "group.share.min.heartbeat.interval.ms"
+        group_share_min_heartbeat_interval_ms: i32 = "5000", AtLeast(1), ReadOnly;
+    /// The fewest record locks that can be set for a share group.
+    "group.share.min.partition.max.record.locks"
+        group_share_min_partition_max_record_locks: i32 = "100", Between(100, 2000), ReadOnly;
     /// The shortest record lock that can be set for a share group.
-    "group.share.min.record.lock.duration.ms": i32 =
-        "15000", Between(1000, 30_000), ReadOnly, Share;
+    "group.share.min.record.lock.duration.ms"
+        group_share_min_record_lock_duration_ms: i32 = "15000", Between(1000, 30_000), ReadOnly;
     /// The shortest session timeout that can be set for a share group.
-    "group.share.min.session.timeout.ms": i32 = "45000", AtLeast(1), ReadOnly, Share;
-    /// The number of records of one partition that consumers may hold at once.
-    "group.share.partition.max.record.locks": i32 = "2000", Between(100, 10_000), ReadOnly, Share;
+    "group.share.min.session.timeout.ms"
+        group_share_min_session_timeout_ms: i32 = "45000", AtLeast(1), ReadOnly;
+    /// The number of offsets of one partition from the first unfinished record to the last delivered one.
+    "group.share.partition.max.record.locks"
+        group_share_partition_max_record_locks: i32 = "2000", Between(100, 10_000), ReadOnly;
     /// The class that stores the state of share groups.
     "group.share.persister.class.name": String =
         "org.apache.kafka.server.share.persister.DefaultStatePersister",
         Any, ReadOnly, Internal, Java;
     /// The time for which a consumer holds a record before others can get it.
-    "group.share.record.lock.duration.ms": i32 = "30000", Between(1000, 3_600_000), ReadOnly, Share;
+    "group.share.record.lock.duration.ms"
+        group_share_record_lock_duration_ms: i32 = "30000", Between(1000, 3_600_000), ReadOnly;
     /// A member leaves its share group when no heartbeat has come from it for this long.
-    "group.share.session.timeout.ms": i32 = "45000", AtLeast(1), ReadOnly, Share;
+    "group.share.session.timeout.ms"
+        group_share_session_timeout_ms: i32 = "45000", AtLeast(1), ReadOnly;
+    /// Whether a missing dead-letter topic is created.
+    "errors.deadletterqueue.auto.create.topics.enable"
+        errors_deadletterqueue_auto_create_topics_enable: bool = "false", Any, ClusterWide;
+    /// The text with which the names of dead-letter topics must begin. It may be empty.
+    "errors.deadletterqueue.topic.name.prefix"
+        errors_deadletterqueue_topic_name_prefix: String = "dlq.", Any, ClusterWide;
     /// The time for which changes of share state are collected before they are written.
-    "share.coordinator.append.linger.ms": i32 = "5", AtLeast(0), ReadOnly, Share;
+    "share.coordinator.append.linger.ms": i32 = "-1", AtLeast(-1), ReadOnly, Inert;
+    /// The largest buffer that the share coordinator keeps between two writes.
+    "share.coordinator.cached.buffer.max.bytes": i32 =
+        "1048588", AtLeast(524_288), ClusterWide, Inert;
     /// The interval at which the state of idle share partitions is written again.
-    "share.coordinator.cold.partition.snapshot.interval.ms": i32 =
-        "300000", AtLeast(1), ReadOnly, Internal, Share;
+    "share.coordinator.cold.partition.snapshot.interval.ms"
+        share_coordinator_cold_partition_snapshot_interval_ms: i32 =
+            "300000", AtLeast(1), ReadOnly, Internal;
     /// The number of bytes that are read at once while share state is loaded.
-    "share.coordinator.load.buffer.size": i32 = "5242880", AtLeast(1), ReadOnly, Share;
+    "share.coordinator.load.buffer.size"
+        share_coordinator_load_buffer_size: i32 = "5242880", AtLeast(1), ReadOnly;
     /// The number of changes of a share partition between two snapshots of its state.
-    "share.coordinator.snapshot.update.records.per.snapshot": i32 =
-        "500", AtLeast(0), ReadOnly, Share;
+    "share.coordinator.snapshot.update.records.per.snapshot"
+        share_coordinator_snapshot_update_records_per_snapshot: i32 = "500", AtLeast(0), ReadOnly;
     /// The compression of `__share_group_state`: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd.
     "share.coordinator.state.topic.compression.codec"
-        share_coordinator_state_topic_compression_codec: i32 = "0", Any, ReadOnly, Share;
-    /// The `min.insync.replicas` of `__share_group_state`.
+        share_coordinator_state_topic_compression_codec: i32 = "0", Any, ReadOnly;
+    /// The `min.insync.replicas` of `__share_group_state`. If it is not set, a node that is
+    /// [alone](clusters.md#alone-or-a-member) uses 1.
     "share.coordinator.state.topic.min.isr"
-        share_coordinator_state_topic_min_isr: i16 = "2", AtLeast(1), ReadOnly, Share;
-    /// The number of partitions of `__share_group_state`.
-    "share.coordinator.state.topic.num.partitions": i32 = "50", AtLeast(1), ReadOnly, Share;
+        share_coordinator_state_topic_min_isr: i16 = "2", AtLeast(1), ReadOnly;
+    /// The number of partitions with which `__share_group_state` is created.
+    "share.coordinator.state.topic.num.partitions"
+        share_coordinator_state_topic_num_partitions: i32 = "50", AtLeast(1), ReadOnly;
     /// The interval at which old records of `__share_group_state` are deleted.
-    "share.coordinator.state.topic.prune.interval.ms": i32 =
-        "300000", AtLeast(1), ReadOnly, Internal, Share;
-    /// The number of replicas of `__share_group_state`.
-    "share.coordinator.state.topic.replication.factor": i16 = "3", AtLeast(1), ReadOnly, Share;
+    "share.coordinator.state.topic.prune.interval.ms"
+        share_coordinator_state_topic_prune_interval_ms: i32 =
+            "300000", AtLeast(1), ReadOnly, Internal;
+    /// The number of replicas of `__share_group_state`. If it is not set, a node that is
+    /// [alone](clusters.md#alone-or-a-member) creates one.
+    "share.coordinator.state.topic.replication.factor"
+        share_coordinator_state_topic_replication_factor: i16 = "3", AtLeast(1), ReadOnly;
     /// The segment size of `__share_group_state`.
-    "share.coordinator.state.topic.segment.bytes": i32 = "104857600", AtLeast(1), ReadOnly, Share;
-    /// The number of threads that serve the state of share groups.
-    "share.coordinator.threads": i32 = "1", AtLeast(1), ReadOnly, Share;
+    "share.coordinator.state.topic.segment.bytes"
+        share_coordinator_state_topic_segment_bytes: i32 = "104857600", AtLeast(1), ReadOnly;
+    /// The number of threads that serve the state of share groups. Here that state shares all cores.
+    "share.coordinator.threads": i32 = "1", AtLeast(1), ReadOnly, Inert;
     /// The time that a write of share state may take.
-    "share.coordinator.write.timeout.ms": i32 = "5000", AtLeast(1), ReadOnly, Share;
+    "share.coordinator.write.timeout.ms"
+        share_coordinator_write_timeout_ms: i32 = "5000", AtLeast(1), ReadOnly;
 
     // Streams groups
     /// The interval at which members of streams groups send heartbeats.

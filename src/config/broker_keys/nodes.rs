@@ -122,7 +122,7 @@ macro_rules! node_keys {
     "max.request.partition.size.limit"
         max_request_partition_size_limit: i32 = "2000", AtLeast(1), ReadOnly;
     /// The largest record batch in bytes, after compression; the default of `max.message.bytes`.
-    "message.max.bytes": i32 = "1048588", AtLeast(0), ClusterWide;
+    "message.max.bytes" message_max_bytes: i32 = "1048588", AtLeast(0), ClusterWide;
     /// The largest token in bytes that a client may send during SASL authentication.
     "sasl.server.max.receive.size" sasl_server_max_receive_size: i32 = "524288", Any, ReadOnly;
     /// The largest push of client metrics in bytes.

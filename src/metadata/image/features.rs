@@ -12,6 +12,8 @@ pub(crate) const ELIGIBLE_LEADER_REPLICAS_VERSION: &str = "eligible.leader.repli
 pub(crate) const GROUP_VERSION: &str = "group.version";
 /// The feature that enables share groups (KIP-932).
 pub(crate) const SHARE_VERSION: &str = "share.version";
+/// The level of [`SHARE_VERSION`] that enables dead-letter topics (KIP-1191). Kafka has it from 4.4 on.
+pub(crate) const DEAD_LETTERS_LEVEL: i16 = 2;
 /// The feature that determines the transaction protocol (KIP-890).
 pub(crate) const TRANSACTION_VERSION: &str = "transaction.version";
 /// The feature that enables streams groups (KIP-1071); Kafka 4.1 supports only level 0.
