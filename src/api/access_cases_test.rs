@@ -41,10 +41,16 @@ use kafka_protocol::protocol::{Decodable, HeaderVersion, Request, StrBytes};
 
 use super::definition::find_api;
 use super::table::APIS;
-use crate::base::TopicId;
+use crate::base::{LeaderEpoch, TopicId};
+use crate::coordinator::share_state::{
+    DeleteState, InitializeState, ReadState, ReadSummary, SharePartitionKey, StateCall, WriteState,
+};
 use crate::protocol::error::ErrorCode::{
     self, ClusterAuthorizationFailed, DelegationTokenAuthorizationFailed, GroupAuthorizationFailed,
     TopicAuthorizationFailed, TransactionalIdAuthorizationFailed,
+};
+use crate::protocol::newer::share_state::{
+    ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
 };
 use crate::protocol::voter::VoterMessageRequest;
 
@@ -117,6 +123,14 @@ pub(super) fn topic() -> TopicName {
 /// The id of the topic `t` in the requests that Kafka refused.
 pub(super) fn id_of_t() -> TopicId {
     TopicId("Fdnx9WPQT7S2b8edNgxTaA".parse().unwrap())
+}
+
+fn share_partition() -> SharePartitionKey {
+    SharePartitionKey {
+        group: "g".into(),
+        topic_id: id_of_t(),
+        partition: 0,
+    }
 }
 
 fn group() -> GroupId {
@@ -342,6 +356,20 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
                     .with_name(topic())
                     .with_partition_indexes(vec![0])])]);
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed] or ["ALTER cluster"];
+        InitializeShareGroupStateRequest: InitializeState::to_message(&[InitializeState {
+                key: share_partition(), state_epoch: 1, start_offset: 0 }]);
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        ReadShareGroupStateRequest: ReadState::to_message(&[ReadState {
+                key: share_partition(), leader_epoch: LeaderEpoch(0) }]);
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        WriteShareGroupStateRequest: WriteState::to_message(&[WriteState {
+                key: share_partition(), state_epoch: 1, leader_epoch: LeaderEpoch(0), start_offset: 0,
+                delivery_complete_count: 0, batches: Vec::new() }]);
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        DeleteShareGroupStateRequest: DeleteState::to_message(&[DeleteState(share_partition())]);
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        ReadShareGroupStateSummaryRequest: ReadSummary::to_message(&[ReadSummary(share_partition())]);
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
         TxnOffsetCommitRequest: TxnOffsetCommitRequest::default()
             .with_transactional_id(text("x").into())
             .with_group_id(group())

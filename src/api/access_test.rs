@@ -25,6 +25,7 @@ use crate::base::{DirectoryId, Uuid};
 use crate::client::{ControllerRoute, NodeConnector};
 use crate::controller::Controller;
 use crate::controller::testkit::test_settings;
+use crate::coordinator::dead_letters::DeadLetterWriter;
 use crate::coordinator::testkit::{NODE_ID, TestGroupNode, new_topic_records, topic_id};
 use crate::coordinator::txn::requests::InitProducer;
 use crate::machine::{Now, driver};
@@ -134,6 +135,7 @@ impl TestBroker {
         records.extend(new_topic_records("t", id_of_t(), 1));
         records.extend(new_topic_records("u", topic_id(2), 1));
         records.extend(new_topic_records("__transaction_state", topic_id(3), 1));
+        records.extend(new_topic_records("__share_group_state", topic_id(4), 1));
         let (image, changes) = node.apply_metadata(&records);
         node.replicas.apply_metadata_changes(&image, &changes);
         let transactions = node.new_txn_coordinator();
@@ -190,6 +192,13 @@ impl TestBroker {
                 "CONTROLLER",
             ))),
         };
+        let image = metadata.borrow().image.clone();
+        let dead_letters = DeadLetterWriter::new(
+            node.options.clone(),
+            node.replicas.clone(),
+            (&route.connector, route.channel()),
+            Arc::new(move || image.clone()),
+        );
         let services = BrokerServices {
             node: common,
             broker_epoch: 0,
@@ -197,6 +206,8 @@ impl TestBroker {
             replicas: node.replicas.clone(),
             groups: node.groups.clone(),
             transactions,
+            persister: node.new_persister(),
+            dead_letters: Arc::new(dead_letters),
             producer_ids: Default::default(),
             fetch_sessions: FetchSessionCache::new(10),
             reachability: Default::default(),

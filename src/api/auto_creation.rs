@@ -1,6 +1,7 @@
 //! Creates the topics that clients ask for, and the internal topics of coordinators
 //! (DefaultAutoTopicCreationManager).
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::messages::CreateTopicsRequest;
@@ -8,9 +9,12 @@ use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableT
 use kafka_protocol::protocol::{Message, StrBytes};
 use tracing::warn;
 
-use super::context::{BrokerServices, NodeServices, RequestContext};
+use super::context::{NodeServices, RequestContext};
+use super::state::creation_failures::CreationFailures;
 use super::text::topic_name;
+use crate::client::ControllerChannel;
 use crate::config::{BrokerConfig, Membership};
+use crate::coordinator::share_state::TopicCreator;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::names;
 use crate::os::clock;
@@ -63,13 +67,7 @@ async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
     ctx.requester()
         .log(created.clone().map(|topic| change(topic.name.as_str())));
     for created in created {
-        let topic = created.name.as_str();
-        if let Some(option) = reduced_option(&options.config, is_single, topic) {
-            warn!(
-                "{topic} has one replica, because this node is alone and {option} is not set; \
-                 reassign its partitions when brokers are added"
-            );
-        }
+        warn_of_one_replica(&options.config, is_single, &created.name);
     }
     results.retain(|result| match ErrorCode::check(result.error_code) {
         Ok(()) | Err(ErrorCode::TopicAlreadyExists) => names::is_internal_topic(&result.name),
@@ -90,24 +88,55 @@ async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
 
 /// Creates the topic of a coordinator as the first request of a client would, unless it exists.
 pub(crate) async fn create_internal_topic(
-    broker: &BrokerServices,
+    node: &NodeServices,
+    controller: &ControllerChannel,
     name: &str,
 ) -> Result<(), Refusal> {
-    let options = broker.node.options.current();
-    let image = broker.node.metadata.borrow().image.clone();
-    let is_single = is_single_broker(&broker.node, &image, &options.config);
+    let options = node.options.current();
+    let image = node.metadata.borrow().image.clone();
+    let is_single = is_single_broker(node, &image, &options.config);
     let request = CreateTopicsRequest::default()
         .with_topics(vec![new_topic(&options.config, is_single, name)])
         .with_timeout_ms(TIMEOUT_MS.into());
-    let response = broker.controller.call(&request, TIMEOUT).await.ok();
+    let response = controller.call(&request, TIMEOUT).await.ok();
     let result = response.and_then(|mut it| it.topics.pop());
     let result = result.ok_or(ErrorCode::RequestTimedOut)?;
     match ErrorCode::check(result.error_code) {
-        Ok(()) | Err(ErrorCode::TopicAlreadyExists) => Ok(()),
+        Ok(()) => {
+            warn_of_one_replica(&options.config, is_single, name);
+            Ok(())
+        }
+        Err(ErrorCode::TopicAlreadyExists) => Ok(()),
         Err(code) => Err(Refusal::new(
             code,
             result.error_message.unwrap_or_default().to_string(),
         )),
+    }
+}
+
+/// Returns the function with which a broker creates the topic of the share coordinator for itself.
+pub(crate) fn share_state_creator(
+    node: Arc<NodeServices>,
+    controller: ControllerChannel,
+) -> TopicCreator {
+    let parts = Arc::new((node, controller, CreationFailures::default()));
+    Box::new(move || {
+        let parts = parts.clone();
+        Box::pin(async move {
+            let ((node, controller, failures), topic) = (&*parts, names::SHARE_GROUP_STATE_TOPIC);
+            if let Err(refusal) = create_internal_topic(node, controller, topic).await {
+                failures.log(topic, refusal.code, refusal.message.as_deref());
+            }
+        })
+    })
+}
+
+fn warn_of_one_replica(config: &BrokerConfig, is_single: bool, topic: &str) {
+    if let Some(option) = reduced_option(config, is_single, topic) {
+        warn!(
+            "{topic} has one replica, because this node is alone and {option} is not set; \
+             reassign its partitions when brokers are added"
+        );
     }
 }
 
@@ -124,6 +153,7 @@ fn reduced_option(config: &BrokerConfig, is_single: bool, topic: &str) -> Option
     let option = match topic {
         names::GROUP_METADATA_TOPIC => "offsets.topic.replication.factor",
         names::TRANSACTION_STATE_TOPIC => "transaction.state.log.replication.factor",
+        names::SHARE_GROUP_STATE_TOPIC => "share.coordinator.state.topic.replication.factor",
         _ => return None,
     };
     (is_single && !config.given.contains_key(option)).then_some(option)
@@ -132,6 +162,13 @@ fn reduced_option(config: &BrokerConfig, is_single: bool, topic: &str) -> Option
 /// Returns the partitions, replicas and options of a topic.
 fn new_topic(config: &BrokerConfig, is_single: bool, name: &str) -> CreatableTopic {
     let is_reduced = reduced_option(config, is_single, name).is_some();
+    let reduce_min_isr = |option: &str, min_isr: i32, factor: i16| {
+        let has_one_replica = is_single && (is_reduced || factor == 1);
+        match has_one_replica && !config.given.contains_key(option) {
+            true => 1,
+            false => min_isr,
+        }
+    };
     let (num_partitions, replication_factor, configs) = match name {
         names::GROUP_METADATA_TOPIC => {
             let factor = config.offsets_topic_replication_factor;
@@ -145,11 +182,8 @@ fn new_topic(config: &BrokerConfig, is_single: bool, name: &str) -> CreatableTop
         }
         names::TRANSACTION_STATE_TOPIC => {
             let factor = config.transaction_state_log_replication_factor;
-            let is_given = config.given.contains_key("transaction.state.log.min.isr");
-            let min_isr = match is_single && !is_given && (is_reduced || factor == 1) {
-                true => 1,
-                false => config.transaction_state_log_min_isr,
-            };
+            let min_isr = config.transaction_state_log_min_isr;
+            let min_isr = reduce_min_isr("transaction.state.log.min.isr", min_isr, factor);
             let segment_bytes = config.transaction_state_log_segment_bytes.to_string();
             let configs = vec![
                 ("cleanup.policy", "compact".to_owned()),
@@ -159,6 +193,28 @@ fn new_topic(config: &BrokerConfig, is_single: bool, name: &str) -> CreatableTop
                 ("segment.bytes", segment_bytes),
             ];
             (config.transaction_state_log_num_partitions, factor, configs)
+        }
+        names::SHARE_GROUP_STATE_TOPIC => {
+            let factor = config.share_coordinator_state_topic_replication_factor;
+            let min_isr = config.share_coordinator_state_topic_min_isr.into();
+            let min_isr = reduce_min_isr("share.coordinator.state.topic.min.isr", min_isr, factor);
+            let segment_bytes = config.share_coordinator_state_topic_segment_bytes;
+            let configs = vec![
+                ("cleanup.policy", "delete".to_owned()),
+                ("compression.type", "producer".to_owned()),
+                ("min.insync.replicas", min_isr.to_string()),
+                ("retention.ms", "-1".to_owned()),
+                ("segment.bytes", segment_bytes.to_string()),
+            ];
+            // Kafka lets the limit of the broker delete the only snapshot of a share partition.
+            let size_limit =
+                (config.log_retention_bytes >= 0).then(|| ("retention.bytes", "-1".into()));
+            let configs = configs.into_iter().chain(size_limit).collect();
+            (
+                config.share_coordinator_state_topic_num_partitions,
+                factor,
+                configs,
+            )
         }
         _ => (
             config.num_partitions,

@@ -15,9 +15,11 @@ use crate::base::{NodeId, Uuid};
 use crate::client::ControllerChannel;
 use crate::config::Membership;
 use crate::config::options::Options;
+use crate::coordinator::dead_letters::DeadLetterWriter;
 use crate::coordinator::group::GroupMachine;
 use crate::coordinator::group::requests::Client;
 use crate::coordinator::group_coordinator::GroupCoordinator;
+use crate::coordinator::share_state::Persister;
 use crate::coordinator::txn_coordinator::TxnCoordinator;
 use crate::machine::request::Request;
 use crate::metadata::image::MetadataImage;
@@ -89,6 +91,8 @@ pub(crate) struct BrokerServices {
     pub(crate) replicas: Arc<ReplicaManager>,
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) transactions: Arc<TxnCoordinator>,
+    pub(crate) persister: Arc<Persister>,
+    pub(crate) dead_letters: Arc<DeadLetterWriter>,
     pub(crate) producer_ids: ProducerIdPool,
     pub(crate) fetch_sessions: FetchSessionCache,
     pub(crate) reachability: Arc<ReachabilityHints>,

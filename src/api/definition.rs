@@ -1,5 +1,7 @@
 //! What the table of APIs says about each of them.
 
+use std::ops::RangeInclusive;
+
 use bytes::Bytes;
 use kafka_protocol::messages::{
     AddPartitionsToTxnRequest, FetchRequest, GetTelemetrySubscriptionsRequest,
@@ -60,6 +62,7 @@ impl Api {
         match kind {
             ListenerKind::Broker => {
                 self.key == WriteTxnMarkersRequest::KEY
+                    || SHARE_STATE_KEYS.contains(&self.key)
                     || (self.key == AddPartitionsToTxnRequest::KEY && version >= 4)
             }
             ListenerKind::Controller => {
@@ -76,6 +79,8 @@ impl Api {
 
 pub(super) const METADATA_KEY: i16 = 3;
 pub(super) const API_VERSIONS_KEY: i16 = 18;
+/// The APIs of the share coordinator.
+const SHARE_STATE_KEYS: RangeInclusive<i16> = 83..=87;
 
 /// Finds an API in a table that is sorted by key.
 pub(super) fn find_api(apis: &[Api], key: i16) -> Option<&Api> {

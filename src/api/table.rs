@@ -26,6 +26,9 @@ use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest, TxnOffsetCommitRequest,
     UnregisterBrokerRequest, UpdateFeaturesRequest, WriteTxnMarkersRequest,
 };
+use kafka_protocol::messages::{
+    DeleteShareGroupStateRequest, InitializeShareGroupStateRequest, ReadShareGroupStateRequest,
+};
 use kafka_protocol::protocol::HeaderVersion;
 
 use super::context::NodeContext;
@@ -36,7 +39,13 @@ use super::serve::{self, Reply};
 use super::{
     admin, cluster, data, envelope, forward, groups, security, telemetry, transactions, versions,
 };
+use crate::coordinator::share_state::{
+    DeleteState, InitializeState, ReadState, ReadSummary, WriteState,
+};
 use crate::protocol::error::Refusal;
+use crate::protocol::newer::share_state::{
+    ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
+};
 use crate::protocol::voter::VoterMessageRequest;
 
 macro_rules! apis {
@@ -89,7 +98,7 @@ macro_rules! handlers {
     };
 }
 
-/// Faults reach neither a login, which `net` performs, nor the markers of transactions.
+/// Faults reach neither a login, which `net` performs, nor what only brokers send.
 macro_rules! of_clients {
     (SaslAuthenticateRequest, $handler:path) => {
         None
@@ -98,6 +107,21 @@ macro_rules! of_clients {
         None
     };
     (WriteTxnMarkersRequest, $handler:path) => {
+        None
+    };
+    (InitializeShareGroupStateRequest, $handler:path) => {
+        None
+    };
+    (ReadShareGroupStateRequest, $handler:path) => {
+        None
+    };
+    (WriteShareGroupStateRequest, $handler:path) => {
+        None
+    };
+    (DeleteShareGroupStateRequest, $handler:path) => {
+        None
+    };
+    (ReadShareGroupStateSummaryRequest, $handler:path) => {
         None
     };
     ($request:ident, $handler:path) => {
@@ -210,6 +234,11 @@ apis! {
     DescribeTopicPartitionsRequest      75 [0..=0]                 Broker; cluster::metadata::describe_topic_partitions;
     AddRaftVoterRequest                 80 [0..=0]                 Forwarded; cluster::voters::add_voter;
     RemoveRaftVoterRequest              81 [0..=0]                 Forwarded; cluster::voters::remove_voter;
+    InitializeShareGroupStateRequest    83 [0..=0]                 Broker; groups::share_state::serve::<InitializeState>;
+    ReadShareGroupStateRequest          84 [0..=0]                 Broker; groups::share_state::serve::<ReadState>;
+    WriteShareGroupStateRequest         85 [0..=1]                 Broker; groups::share_state::serve::<WriteState>;
+    DeleteShareGroupStateRequest        86 [0..=0]                 Broker; groups::share_state::serve::<DeleteState>;
+    ReadShareGroupStateSummaryRequest   87 [0..=1]                 Broker; groups::share_state::serve::<ReadSummary>;
     VoterMessageRequest              16962 [0..=0]                 Controller; cluster::metadata_log::voter_message;
 }
 

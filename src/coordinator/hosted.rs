@@ -24,6 +24,9 @@ pub(super) trait Hosted:
     /// What the state machines contain, for log messages.
     const CONTENT: &'static str;
 
+    /// Announces the offset of the first record that is replayed next, while the log is loaded.
+    fn begin_loading_batch(&mut self, _offset: i64) {}
+
     /// Starts all timers after the log was replayed. This writes no records.
     fn finish_loading(&mut self, now: Now);
 

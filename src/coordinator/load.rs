@@ -78,6 +78,7 @@ fn replay<M: Hosted>(
 ) -> Result<u64, LoadError> {
     let header = &batch.header;
     let offset = header.base_offset;
+    machine.begin_loading_batch(offset);
     let limit = partition.reader().config().inflated_bytes_max;
     let bad = |source| LoadError::Records { offset, source };
     let records = Records::decompress(batch, limit).map_err(bad)?;

@@ -10,9 +10,14 @@
 //! - `txn_coordinator`: the coordinator of all transactions.
 //! - `txn`: transactional ids and their transactions, kept in `__transaction_state`.
 //! - `markers`: ends transactions in their partitions.
+//! - `share_state`: the delivery state of share partitions, kept in `__share_group_state`.
+//! - `share_settings`: the options that apply to a share group.
+//! - `dead_letters`: writes the records that share groups give up to other topics.
 //! - `lag`: the offsets and timestamps from which the lag of groups is computed.
 //! - `leaders`: requests to other brokers.
 
+#[allow(dead_code, unused_imports, reason = "TEMPORARY: the callers follow")]
+pub(crate) mod dead_letters;
 pub(crate) mod entry;
 pub(crate) mod group;
 pub(crate) mod group_coordinator;
@@ -23,6 +28,10 @@ mod leaders;
 mod load;
 mod markers;
 pub(crate) mod shards;
+#[allow(dead_code, unused_imports, reason = "TEMPORARY: the callers follow")]
+pub(crate) mod share_settings;
+#[allow(dead_code, unused_imports, reason = "TEMPORARY: the callers follow")]
+pub(crate) mod share_state;
 #[cfg(test)]
 pub(crate) mod testkit;
 pub(crate) mod txn;

@@ -400,6 +400,20 @@ impl<M: Hosted> Shards<M> {
             .any(|it| is_loading(it) && !it.must_restart())
     }
 
+    /// The number of state machines in each state, with the names of Kafka's metrics.
+    pub(super) fn count_by_state(&self) -> [(&'static str, usize); 3] {
+        let mut counts = [("loading", 0), ("active", 0), ("failed", 0)];
+        for shard in self.shards.lock().values() {
+            let index = match *shard.machine.borrow() {
+                ShardState::Loading => 0,
+                ShardState::Running { .. } => 1,
+                ShardState::Failed => 2,
+            };
+            counts[index].1 += 1;
+        }
+        counts
+    }
+
     /// Starts the state machines of all partitions that this node leads at startup.
     pub(super) fn start(&self, image: &MetadataImage) {
         if let Some(topic) = image.topics.topic_by_name(M::TOPIC) {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::group::MetadataView;
 use super::group::requests::{CommitOffsets, CommittedPartition, CommittedTopic, FetchOffsets};
 use super::group_coordinator::GroupCoordinator;
+use super::share_state::{Persister, ShareCoordinator};
 use super::txn_coordinator::TxnCoordinator;
 use crate::base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, TopicId, Uuid};
 use crate::client::NodeConnector;
@@ -108,6 +109,27 @@ impl TestGroupNode {
             &connector,
             Arc::new(move || image.clone()),
             self.tasks.clone(),
+        ))
+    }
+
+    /// Creates a share coordinator that sees only the current metadata image.
+    pub(crate) fn new_share_coordinator(&self) -> Arc<ShareCoordinator> {
+        let image = Arc::new(self.image.clone());
+        Arc::new(ShareCoordinator::new(
+            self.options.startup_config(),
+            self.replicas.clone(),
+            Arc::new(move || image.clone()),
+            self.tasks.clone(),
+        ))
+    }
+
+    /// Creates a persister with such a coordinator, which cannot create its topic.
+    pub(crate) fn new_persister(&self) -> Arc<Persister> {
+        Arc::new(Persister::new(
+            self.options.startup_config(),
+            self.new_share_coordinator(),
+            &NodeConnector::new("PLAINTEXT", None),
+            Box::new(|| Box::pin(async {})),
         ))
     }
 

@@ -23,8 +23,9 @@ impl Cluster {
     ) -> Result<(), Pending> {
         if self.image()?.topics.topic_by_name(name).is_none() {
             let node = self.node(through)?;
-            let created = node
-                .on_broker(move |it| async move { Ok(create_internal_topic(&it, name).await?) });
+            let created = node.on_broker(move |it| async move {
+                Ok(create_internal_topic(&it.node, &it.controller, name).await?)
+            });
             created.await?;
             self.wait_for_metadata(|image| image.topics.topic_by_name(name).is_some())
                 .await;

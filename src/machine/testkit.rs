@@ -135,6 +135,10 @@ impl<M: Machine> Scenario<M> {
         self.machine = rebuilt;
     }
 
+    pub(crate) fn now(&self) -> Now {
+        self.now
+    }
+
     pub(crate) fn end_offset(&self) -> i64 {
         self.now.end_offset
     }

@@ -13,14 +13,16 @@ use super::listeners::BoundListeners;
 use super::parts::NodeParts;
 use super::publish::{BrokerParts, Publisher};
 use super::{assignments, authorization, registration, security_hints, settings, unsupported};
-use crate::api::ApiDispatcher;
 use crate::api::context::BrokerServices;
 use crate::api::state::client_metrics::ClientMetrics;
 use crate::api::state::fetch_session::FetchSessionCache;
+use crate::api::{ApiDispatcher, auto_creation};
 use crate::client::ControllerRoute;
+use crate::coordinator::dead_letters::DeadLetterWriter;
 use crate::coordinator::group::MetadataView;
 use crate::coordinator::group_coordinator::GroupCoordinator;
 use crate::coordinator::lag::LagLookup;
+use crate::coordinator::share_state::{Persister, ShareCoordinator};
 use crate::coordinator::txn_coordinator::TxnCoordinator;
 use crate::log::dirs::LogDirs;
 use crate::os::clock;
@@ -67,7 +69,6 @@ impl Broker {
         .await?;
         let replicas = Arc::new(ReplicaManager::new(node.id, node.options.clone(), dirs));
         node.view.replicas.set(replicas.clone());
-        let groups = new_group_coordinator(node, &replicas);
         let brokers = settings::connector(
             &node.options,
             &node.tls,
@@ -84,6 +85,27 @@ impl Broker {
             newest_image.clone(),
         );
         node.view.lag.set(lag);
+        let listener_tasks = Tasks::new();
+        let common = node.services(node.applied.subscribe(), &listener_tasks);
+        let share_states = Arc::new(ShareCoordinator::new(
+            config,
+            replicas.clone(),
+            newest_image.clone(),
+            node.tasks.clone(),
+        ));
+        let persister = Arc::new(Persister::new(
+            config,
+            share_states.clone(),
+            &brokers,
+            auto_creation::share_state_creator(common.clone(), route.channel()),
+        ));
+        let dead_letters = Arc::new(DeadLetterWriter::new(
+            node.options.clone(),
+            replicas.clone(),
+            (&brokers, route.channel()),
+            newest_image.clone(),
+        ));
+        let groups = new_group_coordinator(node, &replicas);
         let transactions = Arc::new(TxnCoordinator::new(
             config,
             replicas.clone(),
@@ -96,6 +118,7 @@ impl Broker {
             replicas: replicas.clone(),
             groups: groups.clone(),
             transactions: transactions.clone(),
+            share_states: share_states.clone(),
         };
         let (publisher, updates) = Publisher::start(node, Some(parts)).await;
         let mut lifecycle = Lifecycle::start(node, channel, epoch);
@@ -116,6 +139,7 @@ impl Broker {
         }
         replicas.start_background_tasks(&node.tasks);
         replicas.start_replication(epoch, brokers, route.channel(), &node.tasks);
+        share_states.start(&image);
         groups.start(&image);
         transactions.start(&image);
         publisher.run(updates, &node.tasks);
@@ -128,8 +152,6 @@ impl Broker {
         );
         replicas.wait_until_lost_logs_are_reported().await;
 
-        let listener_tasks = Tasks::new();
-        let common = node.services(node.applied.subscribe(), &listener_tasks);
         let (mut declared_topics, mut pending_topics) = Default::default();
         if let Some(declared) = declared {
             node.view.applies_resources.set(());
@@ -150,6 +172,8 @@ impl Broker {
             replicas: replicas.clone(),
             groups: groups.clone(),
             transactions,
+            persister,
+            dead_letters,
             producer_ids: Default::default(),
             reachability: Default::default(),
             creation_failures: Default::default(),

@@ -21,6 +21,7 @@ use crate::config::describe::ConfigLayers;
 use crate::config::options::{EffectiveOptions, Options};
 use crate::config::raw_options::RawOptions;
 use crate::coordinator::group_coordinator::GroupCoordinator;
+use crate::coordinator::share_state::ShareCoordinator;
 use crate::coordinator::txn_coordinator::TxnCoordinator;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::changes::Changes;
@@ -45,6 +46,7 @@ pub(super) struct BrokerParts {
     pub(super) replicas: Arc<ReplicaManager>,
     pub(super) groups: Arc<GroupCoordinator>,
     pub(super) transactions: Arc<TxnCoordinator>,
+    pub(super) share_states: Arc<ShareCoordinator>,
 }
 
 impl Publisher {
@@ -127,6 +129,7 @@ impl Publisher {
         if touches_partitions
             && let Some(changes) = broker.apply_to_partitions(image, changes).await
         {
+            broker.share_states.apply_metadata_change(image, &changes);
             broker.groups.apply_metadata_change(image, &changes);
             broker.transactions.apply_metadata_change(image, &changes);
         }
@@ -146,6 +149,7 @@ impl Publisher {
             .groups
             .remove_offsets_of_topics(&removals.removed_topics)
             .await;
+        broker.share_states.remove_topics(&removals.removed_topics);
         broker.transactions.remove_topics(&removals.removed_topics);
         broker.apply_to_partitions(&image, removals).await;
     }

@@ -32,6 +32,7 @@ impl Node {
                 replicas: parts.replicas.clone(),
                 groups: parts.groups.clone(),
                 transactions: parts.new_txn_coordinator(),
+                share_states: parts.new_share_coordinator(),
             }),
             handler_metadata: handlers,
         };

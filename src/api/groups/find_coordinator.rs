@@ -17,7 +17,10 @@ use crate::api::context::{NodeAddress, RequestContext};
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::error_message;
 use crate::coordinator::shards;
-use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
+use crate::coordinator::share_state::SharePartitionKey;
+use crate::metadata::names::{
+    GROUP_METADATA_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC,
+};
 use crate::os::per_worker::WorkerRef;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::acl::{Operation, Resource};
@@ -57,6 +60,7 @@ pub(in crate::api) async fn find(
     let checked: Vec<Result<(), Refusal>> = checked.collect();
     let topic = match request.key_type {
         KEY_TYPE_TRANSACTION => TRANSACTION_STATE_TOPIC,
+        KEY_TYPE_SHARE => SHARE_GROUP_STATE_TOPIC,
         _ => GROUP_METADATA_TOPIC,
     };
     let ctx = match checked.iter().any(Result::is_ok) {
@@ -74,7 +78,7 @@ pub(in crate::api) async fn find(
     Ok(response(ctx.version, results.collect()).into())
 }
 
-/// Refuses a key that is hidden from the client, or whose type this release does not support.
+/// Refuses a key that is hidden from the client, or is invalid.
 fn check_key(ctx: &RequestContext, key_type: i8, key: &str) -> Result<(), Refusal> {
     let describe = |resource| {
         let described = ctx.authorize(Operation::Describe, resource);
@@ -86,8 +90,10 @@ fn check_key(ctx: &RequestContext, key_type: i8, key: &str) -> Result<(), Refusa
         KEY_TYPE_SHARE => {
             if knows_share_groups(ctx.version) {
                 ctx.authorize(Operation::ClusterAction, Resource::Cluster)?;
+                if SharePartitionKey::parse(key).is_some() {
+                    return Ok(());
+                }
             }
-            // Share groups are not supported; Kafka sends an empty message for such keys too.
             Err(Refusal::new(ErrorCode::InvalidRequest, ""))
         }
         _ => Err(ErrorCode::InvalidRequest.into()),
@@ -127,6 +133,10 @@ fn find_coordinator(
     key: &str,
 ) -> Result<NodeAddress, ErrorCode> {
     let not_available = ErrorCode::CoordinatorNotAvailable;
+    // The number in the key of a share partition has more than one spelling.
+    let share_key = (topic == SHARE_GROUP_STATE_TOPIC).then(|| SharePartitionKey::parse(key));
+    let share_key = share_key.flatten().map(|it| it.to_string());
+    let key = share_key.as_deref().unwrap_or(key);
     let leader = shards::leader_of(ctx.image(), topic, key).ok_or(not_available)?;
     let address = ctx.addresses_of(&[leader]).pop();
     address.ok_or(not_available)

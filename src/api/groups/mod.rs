@@ -1,11 +1,13 @@
 //! The handlers for groups and their committed offsets.
 //!
-//! - `find_coordinator`: finds the coordinator of a group or a transactional id.
+//! - `find_coordinator`: finds the coordinator of a group, a transactional id or a share partition.
 //! - `classic`: the classic group protocol; lists, describes and deletes groups.
 //! - `consumer`: the consumer group protocol of KIP-848.
 //! - `offsets`: commits, fetches and deletes offsets.
+//! - `share_state`: the APIs of the share coordinator.
 
 pub(super) mod classic;
 pub(super) mod consumer;
 pub(super) mod find_coordinator;
 pub(super) mod offsets;
+pub(super) mod share_state;

@@ -24,6 +24,7 @@ impl CreationFailures {
         let (users, prefix) = match topic {
             names::GROUP_METADATA_TOPIC => ("consumer group", "offsets.topic"),
             names::TRANSACTION_STATE_TOPIC => ("transaction", "transaction.state.log"),
+            names::SHARE_GROUP_STATE_TOPIC => ("share group", "share.coordinator.state.topic"),
             _ => return info!(topic, error, reason, "cannot create a topic automatically"),
         };
         let (mut warned, now) = (self.0.lock(), clock::now());

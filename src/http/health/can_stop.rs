@@ -200,8 +200,11 @@ impl Findings {
 
     /// The next coordinator would begin the load again, and so prolong the wait of its clients.
     fn add_coordinators(&mut self, node: &NodeView) {
-        let is_loading = (node.broker.get())
-            .is_some_and(|it| it.groups.is_loading() || it.transactions.is_loading());
+        let is_loading = (node.broker.get()).is_some_and(|it| {
+            it.groups.is_loading()
+                || it.transactions.is_loading()
+                || it.persister.coordinator().is_loading()
+        });
         if is_loading {
             let reason = "coordinators: this broker is still loading groups or transactions";
             self.obstacles.push(reason.to_owned());

@@ -15,6 +15,7 @@
 //! - `replicas`: topics and partitions.
 //! - `groups`: groups.
 //! - `lag`: how far they are behind.
+//! - `share_state`: the share coordinator and dead letters.
 //! - `storage`: directories and compaction.
 //! - `quorum`: the quorum and the controller.
 //! - `process`: the program and its process.
@@ -32,6 +33,7 @@ mod recent;
 mod replicas;
 mod requests;
 mod scraper;
+mod share_state;
 mod storage;
 mod table;
 

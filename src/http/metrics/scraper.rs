@@ -14,7 +14,7 @@ use super::groups::GroupMetrics;
 use super::recent::Readings;
 use super::replicas::{self, ReplicaMetrics};
 use super::table::Metric;
-use super::{process, quorum, requests, storage};
+use super::{process, quorum, requests, share_state, storage};
 use crate::client::HostAndPort;
 use crate::http::view::NodeView;
 use crate::metadata::image::MetadataImage;
@@ -76,6 +76,7 @@ impl History {
         for (state, count) in broker.transactions.count_by_state().await {
             out.add(Metric::TransactionalIds, &[&state.into()], count);
         }
+        share_state::collect(out, broker);
     }
 
     fn collect(&mut self, out: &mut Exposition, node: &NodeView, now: Instant) {

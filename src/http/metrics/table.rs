@@ -180,6 +180,22 @@ metrics! {
         /// High watermark minus last stable offset: the records that read_committed holds back.
         LastStableOffsetLag: Gauge "kafka_cluster_partition_laststableoffsetlag" [topic, partition];
     }
+    "Share state" {
+        /// Writes of the state of share partitions at this coordinator.
+        ShareStateWrites: Counter "kafka_server_share_coordinator_metrics_write_total";
+        /// Time of these writes until they are committed.
+        ShareStateWriteTime: Histogram "barnabas_share_coordinator_write_seconds";
+        /// Partitions of __share_group_state in use at this coordinator: loading, active or failed.
+        ShareStatePartitions: Gauge "kafka_server_share_coordinator_metrics_num_partitions" [state];
+        /// Offset up to which a partition of that topic is pruned, on its leader.
+        ShareStatePruned: Gauge "kafka_server_share_coordinator_metrics_last_pruned_offset" [topic, partition];
+        /// Records that this broker has written to dead-letter topics.
+        DeadLetters: Counter "kafka_server_sharegroupmetrics_deadletterqueuerecordcount_total";
+        /// Attempts to write such records.
+        DeadLetterWrites: Counter "kafka_server_sharegroupmetrics_deadletterqueuetotalproducerequests_total";
+        /// Failed attempts. The records stay in their share partition until one succeeds.
+        FailedDeadLetterWrites: Counter "kafka_server_sharegroupmetrics_deadletterqueuefailedproducerequests_total";
+    }
     "Replicas of a broker" {
         /// 1 for a broker that serves clients, with the address that it advertises first.
         BrokerInfo: Gauge "kafka_broker_info" [id, address];

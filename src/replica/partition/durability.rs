@@ -13,6 +13,7 @@ use super::partition::Partition;
 use crate::log::fault::Fault;
 use crate::log::flush_state::{Flush, FlushDeadline};
 use crate::log::log::{Log, LogAppendInfo};
+use crate::metadata::names::SHARE_GROUP_STATE_TOPIC;
 use crate::os::{clock, tasks};
 use crate::replica::fault::PartitionFault;
 
@@ -78,6 +79,20 @@ impl Partition {
     /// Flushes everything that was appended so far. Blocks on disk I/O.
     pub(in crate::replica) fn flush_now(&self) -> Result<(), PartitionFault> {
         self.flush_with(|log| log.begin_flush())
+    }
+
+    /// Whether the first records of the log are deleted because later ones replace them.
+    pub(in crate::replica) fn is_pruned(&self) -> bool {
+        &*self.name.topic == SHARE_GROUP_STATE_TOPIC
+    }
+
+    /// Flushes a pruned log, so that a loss of power cannot take both the old records and the new
+    /// ones. Blocks on disk I/O.
+    pub(in crate::replica) fn flush_before_pruning(&self) -> Result<(), PartitionFault> {
+        match self.is_pruned() {
+            true => self.flush_now(),
+            false => Ok(()),
+        }
     }
 
     /// Flushes a long active segment and stores its end as the start of a later recovery, so that

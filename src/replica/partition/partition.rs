@@ -661,6 +661,7 @@ impl Partition {
     }
 
     fn delete_records_locked(&self, offset: i64) -> Result<i64, PartitionFault> {
+        self.flush_before_pruning()?;
         let log = self.log.lock();
         self.check_leader(-1)?;
         let high_watermark = self.high_watermark();

@@ -69,7 +69,10 @@ impl Partition {
         }
         self.handle_event(|it, end| it.leader_committed(fetched.high_watermark, epoch, end));
         let start = fetched.log_start_offset.min(self.high_watermark());
-        if start > self.reader().log_start_offset() {
+        // A follower that is behind may lack the records that replace the pruned ones.
+        if start > self.reader().log_start_offset()
+            && (!self.is_pruned() || self.high_watermark() >= fetched.high_watermark)
+        {
             let this = self.clone();
             run_blocking(move || this.follow_log_start(start, epoch)).await?;
         }
@@ -139,6 +142,7 @@ impl Partition {
     }
 
     fn follow_log_start(&self, offset: i64, epoch: LeaderEpoch) -> Result<(), FollowerFault> {
+        self.flush_before_pruning()?;
         let log = self.log.lock();
         self.check_leader_epoch(epoch.0)?;
         Ok(self.raise_log_start(log, offset)?)

@@ -9,6 +9,7 @@ use super::failure::Failure;
 use super::json::Json;
 use crate::coordinator::entry::StoredRecord as _;
 use crate::coordinator::group::records::{GroupRecord, split_version};
+use crate::coordinator::share_state::records::StateRecord;
 use crate::coordinator::txn::records::Transaction;
 use crate::metadata::record::Record;
 use crate::protocol::codec::{self, Malformed};
@@ -24,6 +25,7 @@ pub(super) enum Decoder {
     Metadata,
     Offsets,
     Transactions,
+    ShareState,
 }
 
 /// Kafka's decoder classes.
@@ -70,6 +72,7 @@ impl Decoder {
             }
             Self::Offsets => coordinator_record(record, group_record),
             Self::Transactions => coordinator_record(record, transaction_record),
+            Self::ShareState => coordinator_record(record, share_state_record),
         }
     }
 }
@@ -183,6 +186,19 @@ fn transaction_record(key: &[u8], value: Option<&[u8]>) -> KeyAndValue {
     };
     let key = format!(r#"{{"transactionalId":{}}}"#, Json::new(&id, 0));
     Ok(Some((key, value.map(json).transpose()?)))
+}
+
+fn share_state_record(key: &[u8], value: Option<&[u8]>) -> KeyAndValue {
+    let (key, value) = match StateRecord::decode(key, value)? {
+        Some(StateRecord::Snapshot(key, value)) => {
+            (key, value.map(|it| Json::new(&it, 0).to_string()))
+        }
+        Some(StateRecord::Update(key, value)) => (key, Some(Json::new(&value, 0).to_string())),
+        None => return Ok(None),
+    };
+    let (group, topic_id, partition) = (Json::new(&key.group, 0), key.topic_id, key.partition);
+    let key = format!(r#"{{"groupId":{group},"topicId":"{topic_id}","partition":{partition}}}"#);
+    Ok(Some((key, value)))
 }
 
 pub(super) fn control_record(record: &StoredRecord<'_>) -> Result<String, Failure> {

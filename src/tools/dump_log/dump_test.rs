@@ -113,6 +113,7 @@ fn random_damage_ends_in_output_or_a_message() {
         Decoder::Metadata,
         Decoder::Offsets,
         Decoder::Transactions,
+        Decoder::ShareState,
     ];
     let (mut failures, mut records) = (0, 0);
     for _ in 0..1500 {

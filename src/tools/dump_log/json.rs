@@ -69,6 +69,16 @@ const MOVED: &[(&str, &str, &str)] = &[
         "directories",
         "eligible_leader_replicas",
     ),
+    (
+        "ShareSnapshotValue",
+        "delivery_complete_count",
+        "create_timestamp",
+    ),
+    (
+        "ShareUpdateValue",
+        "delivery_complete_count",
+        "state_batches",
+    ),
     ("Transaction", "previous_producer_id", "producer_epoch"),
     ("Transaction", "next_producer_id", "producer_epoch"),
 ];

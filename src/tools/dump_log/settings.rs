@@ -58,6 +58,10 @@ pub(super) const SYNTAX: Syntax = Syntax {
             "transaction-log-decoder",
             "Print the records of __transaction_state as JSON.",
         ),
+        OptionSpec::flag(
+            "share-group-state-decoder",
+            "Print the records of __share_group_state as JSON.",
+        ),
         OptionSpec::with_optional_value(
             "key-decoder-class",
             "String",
@@ -70,7 +74,6 @@ pub(super) const SYNTAX: Syntax = Syntax {
             "The same classes as for keys.",
         ),
         OptionSpec::missing("remote-log-metadata-decoder"),
-        OptionSpec::missing("share-group-state-decoder"),
     ],
 };
 
@@ -128,6 +131,8 @@ fn decoder(options: &Options) -> Result<Option<Decoder>, ExitCode> {
         Some(Decoder::Transactions)
     } else if options.has("cluster-metadata-decoder") {
         Some(Decoder::Metadata)
+    } else if options.has("share-group-state-decoder") {
+        Some(Decoder::ShareState)
     } else if plain.iter().any(|name| options.has(name)) {
         Some(Decoder::Plain {
             key: decoder_class(options, "key-decoder-class")?,

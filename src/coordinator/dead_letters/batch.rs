@@ -1,0 +1,317 @@
+//! Builds a batch of dead letters: one record for each offset, with Kafka's headers, and with the key
+//! and the value of the original if these are wanted and can be read.
+
+use std::iter::Peekable;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::base::TopicPartition;
+use crate::protocol::records::any_batch::{AnyBatch, AnyBatches};
+use crate::protocol::records::build::BatchBuilder;
+use crate::protocol::records::record::Records;
+
+/// Offsets that have the same delivery count and cause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct DeadRange {
+    pub(crate) first_offset: i64,
+    pub(crate) last_offset: i64,
+    pub(crate) delivery_count: i16,
+    pub(crate) cause: Cause,
+}
+
+/// Why a record is not delivered again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    Rejected,
+    DeliveryLimit,
+}
+
+/// The dead letters that are left to write.
+#[derive(Clone, Debug)]
+pub(super) struct Letters {
+    pub(super) source: TopicPartition,
+    pub(super) group: Arc<str>,
+    /// Ascending.
+    pub(super) ranges: Arc<[DeadRange]>,
+    /// Lower offsets are written.
+    pub(super) next_offset: i64,
+}
+
+/// A batch with the first of the letters.
+#[derive(Debug)]
+pub(super) struct LetterBatch {
+    pub(super) bytes: Bytes,
+    pub(super) count: u64,
+    /// The offset after the last original.
+    pub(super) next_offset: i64,
+}
+
+/// Batches from the log that begin at or before the first of the letters.
+#[derive(Clone, Copy)]
+pub(super) struct Originals<'a> {
+    pub(super) batches: &'a [u8],
+    pub(super) inflated_bytes_max: u64,
+}
+
+/// A batch is at most this large unless it has a single record.
+pub(super) const BATCH_BYTES: usize = 1 << 20;
+/// An upper bound for the bytes of a record without its key, value, topic and group.
+const RECORD_OVERHEAD: usize = 300;
+
+impl Letters {
+    /// The offsets that are left, each with its range.
+    pub(super) fn offsets(&self) -> impl Iterator<Item = (i64, &DeadRange)> {
+        self.ranges.iter().flat_map(|range| {
+            let offsets = range.first_offset.max(self.next_offset)..=range.last_offset;
+            offsets.map(move |offset| (offset, range))
+        })
+    }
+
+    /// Builds a batch of at least one letter. It exceeds `bytes_max` only if a letter does so without
+    /// a key and a value. With originals, it ends where these end.
+    pub(super) fn first_batch(
+        &self,
+        originals: Option<Originals<'_>>,
+        bytes_max: usize,
+        now_ms: i64,
+    ) -> LetterBatch {
+        let mut builder = Builder {
+            letters: self,
+            offsets: self.offsets().peekable(),
+            batch: BatchBuilder::new(0),
+            bytes_max,
+            now_ms,
+            count: 0,
+            next_offset: self.next_offset,
+        };
+        if let Some(originals) = originals {
+            builder.copy(originals);
+        }
+        if builder.count == 0 {
+            // The original of the next letter may be readable.
+            let first = builder.offsets.peek().map(|(offset, _)| *offset);
+            builder.add_bare_letters(originals.and(first).unwrap_or(i64::MAX));
+        }
+        let bytes = builder.batch.build();
+        LetterBatch {
+            bytes: bytes
+                .expect("building a batch in memory never fails")
+                .into(),
+            count: builder.count,
+            next_offset: builder.next_offset,
+        }
+    }
+}
+
+struct Builder<'a, I: Iterator> {
+    letters: &'a Letters,
+    offsets: Peekable<I>,
+    batch: BatchBuilder,
+    bytes_max: usize,
+    now_ms: i64,
+    count: u64,
+    next_offset: i64,
+}
+
+type Content<'a> = [Option<&'a [u8]>; 2];
+
+// The methods return `None` once the batch is full or has all letters.
+impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
+    fn copy(&mut self, originals: Originals<'_>) -> Option<()> {
+        let limit = originals.inflated_bytes_max;
+        for batch in AnyBatches::new(originals.batches).map_while(Result::ok) {
+            if self.offsets.peek()?.0 > batch.last_offset() {
+                continue;
+            }
+            match &batch {
+                _ if batch.check_crc().is_err() => {}
+                AnyBatch::Current(it) if it.header.is_control() => {}
+                AnyBatch::Current(it) => {
+                    let records = Records::decompress(it, limit).ok();
+                    for record in records
+                        .iter()
+                        .flat_map(|it| it.iter().map_while(Result::ok))
+                    {
+                        let offset = it
+                            .header
+                            .base_offset
+                            .saturating_add(record.offset_delta.into());
+                        self.add_original(offset, [record.key, record.value])?;
+                    }
+                }
+                AnyBatch::Legacy(it) => {
+                    let messages = it.messages(limit).ok();
+                    for message in messages
+                        .iter()
+                        .flat_map(|it| it.iter().map_while(Result::ok))
+                    {
+                        if let (Ok(key), Ok(value)) = (message.key(), message.value()) {
+                            self.add_original(message.offset, [key, value])?;
+                        }
+                    }
+                }
+            }
+            self.add_bare_letters(batch.last_offset())?;
+        }
+        Some(())
+    }
+
+    fn add_original(&mut self, offset: i64, content: Content<'_>) -> Option<()> {
+        // Compaction may have removed the records before this one.
+        self.add_bare_letters(offset.saturating_sub(1))?;
+        match self.offsets.peek()?.0 == offset {
+            true => self.add(content),
+            false => Some(()),
+        }
+    }
+
+    fn add_bare_letters(&mut self, last_offset: i64) -> Option<()> {
+        while self.offsets.peek()?.0 <= last_offset {
+            self.add([None, None])?;
+        }
+        Some(())
+    }
+
+    fn add(&mut self, content: Content<'_>) -> Option<()> {
+        let Letters { source, group, .. } = self.letters;
+        let content_bytes: usize = content.iter().flatten().map(|it| it.len()).sum();
+        let bytes = content_bytes + source.topic.len() + group.len() + RECORD_OVERHEAD;
+        if self.count > 0 && self.batch.size() + bytes > self.bytes_max.min(BATCH_BYTES) {
+            return None;
+        }
+        let (offset, range) = self.offsets.next()?;
+        let message = match range.cause {
+            Cause::Rejected => "Offset rejected by client.",
+            Cause::DeliveryLimit => "Offset delivery count exceeded the threshold.",
+        };
+        let [partition, offset_text, count] =
+            [source.partition.into(), offset, range.delivery_count.into()].map(|it| it.to_string());
+        let headers = [
+            ("__dlq.errors.topic", &*source.topic),
+            ("__dlq.errors.partition", &partition),
+            ("__dlq.errors.offset", &offset_text),
+            ("__dlq.errors.group", group),
+            ("__dlq.errors.delivery.count", &count),
+            ("__dlq.errors.message", message),
+        ]
+        .map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())));
+        let [key, value] = content;
+        if content_bytes < self.bytes_max {
+            self.batch.append(self.now_ms, key, value, &headers);
+        }
+        // Only the first letter can be too large.
+        if content_bytes >= self.bytes_max || self.batch.size() > self.bytes_max {
+            self.batch = BatchBuilder::new(0);
+            self.batch.append(self.now_ms, None, None, &headers);
+        }
+        (self.count, self.next_offset) = (self.count + 1, offset.saturating_add(1));
+        Some(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::records::batch::Batch;
+    use crate::protocol::records::compress::Codec;
+
+    fn letters(ranges: &[(i64, i64)]) -> Letters {
+        let range = |&(first_offset, last_offset): &(i64, i64)| DeadRange {
+            first_offset,
+            last_offset,
+            delivery_count: 3,
+            cause: Cause::DeliveryLimit,
+        };
+        Letters {
+            source: TopicPartition::new("jobs", 7),
+            group: "g".into(),
+            ranges: ranges.iter().map(range).collect(),
+            next_offset: 0,
+        }
+    }
+
+    /// A compressed batch whose records have values of these lengths, at these offsets.
+    fn stored(records: &[(i32, usize)]) -> Vec<u8> {
+        let mut batch = BatchBuilder::new(0).compression(Codec::Lz4.into());
+        for (offset, length) in records {
+            batch.append_at_offset_delta(*offset, 1, Some(b"k"), Some(&vec![7; *length]));
+        }
+        batch.build().unwrap()
+    }
+
+    /// The batches for all letters, as the offsets in their headers and the lengths of their values.
+    fn all_batches(
+        mut letters: Letters,
+        log: &[u8],
+        bytes_max: usize,
+    ) -> Vec<Vec<(i64, Option<usize>)>> {
+        let originals = Originals {
+            batches: log,
+            inflated_bytes_max: 1 << 20,
+        };
+        let mut batches = Vec::new();
+        while letters.offsets().next().is_some() {
+            let built = letters.first_batch(Some(originals), bytes_max, 5);
+            assert!(built.bytes.len() <= bytes_max);
+            letters.next_offset = built.next_offset;
+            let records = Records::decompress(&Batch::parse(&built.bytes).unwrap(), 0).unwrap();
+            let records = records.iter().map(Result::unwrap).map(|record| {
+                let offset = record.headers().nth(2).unwrap().1.unwrap();
+                let offset = str::from_utf8(offset).unwrap().parse().unwrap();
+                (offset, record.value.map(<[u8]>::len))
+            });
+            batches.push(records.collect());
+        }
+        batches
+    }
+
+    #[test]
+    fn a_letter_has_the_headers_of_kafka() {
+        let built = letters(&[(12, 12)]).first_batch(None, 1000, 5);
+        let records = Records::decompress(&Batch::parse(&built.bytes).unwrap(), 0).unwrap();
+        let record = records.iter().next().unwrap().unwrap();
+        let text = |bytes| str::from_utf8(bytes).unwrap();
+        let headers = record.headers();
+        let headers =
+            headers.map(|(name, value)| format!("{}={}", text(name), text(value.unwrap())));
+        assert_eq!(
+            headers
+                .collect::<Vec<_>>()
+                .join(" ")
+                .replace("__dlq.errors.", ""),
+            "topic=jobs partition=7 offset=12 group=g delivery.count=3 \
+             message=Offset delivery count exceeded the threshold."
+        );
+        assert_eq!((record.key, record.value), (None, None));
+    }
+
+    #[test]
+    fn only_the_dead_offsets_are_copied_and_missing_originals_leave_bare_letters() {
+        let log = stored(&[(0, 1), (1, 2), (3, 4), (4, 5), (5, 6)]);
+        let batches = all_batches(letters(&[(1, 3), (5, 6)]), &log, 10_000);
+        let copied = vec![(1, Some(2)), (2, None), (3, Some(4)), (5, Some(6))];
+        assert_eq!(batches, [copied, vec![(6, None)]]);
+    }
+
+    #[test]
+    fn large_originals_get_batches_of_their_own_and_too_large_ones_are_left_out() {
+        let log = stored(&[(0, 600), (1, 600), (2, 990), (3, 5000), (4, 1)]);
+        let batches = all_batches(letters(&[(0, 4)]), &log, 1000);
+        let expected = [
+            vec![(0, Some(600))],
+            vec![(1, Some(600))],
+            vec![(2, None)],
+            vec![(3, None), (4, Some(1))],
+        ];
+        assert_eq!(batches, expected);
+    }
+
+    #[test]
+    fn a_damaged_batch_leaves_bare_letters() {
+        let mut log = stored(&[(0, 9), (1, 9)]);
+        *log.last_mut().unwrap() ^= 1;
+        let batches = all_batches(letters(&[(0, 1)]), &log, 10_000);
+        assert_eq!(batches, [[(0, None), (1, None)]]);
+    }
+}

@@ -1,0 +1,10 @@
+//! Dead-letter topics of share groups (KIP-1191).
+//!
+//! - `batch`: builds the records.
+//! - `writer`: checks the topic and writes them.
+
+mod batch;
+mod writer;
+
+pub(crate) use batch::{Cause, DeadRange};
+pub(crate) use writer::{DeadLetterWriter, NotWritten};

@@ -1,0 +1,384 @@
+//! Writes dead letters with `acks=all`, to a leader on this broker or on another one
+//! (`ShareGroupDLQStateManager`).
+//!
+//! A call makes one attempt. Unlike Kafka, the share partition keeps the records and calls again
+//! after a failure, so a letter may be written twice but is never lost.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{CreateTopicsRequest, ProduceRequest, TopicName};
+use tokio::sync::Semaphore;
+use tracing::{debug, info, warn};
+
+use super::batch::{BATCH_BYTES, DeadRange, LetterBatch, Letters, Originals};
+use crate::base::{NodeId, TopicId, TopicPartition};
+use crate::client::{ConnectionPool, ControllerChannel, NodeConnector};
+use crate::config::options::Options;
+use crate::config::share::{ACCEPTS_DEAD_LETTERS, is_true};
+use crate::coordinator::leaders::{ImageSource, LeaderConnections};
+use crate::coordinator::share_settings::ShareSettings;
+use crate::coordinator::share_state::SharePartitionKey;
+use crate::metadata::image::configs::Resource;
+use crate::os::clock;
+use crate::os::node_denial::NodeDenialLog;
+use crate::protocol::error::ErrorCode;
+use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::{LeaderAppendError, commit};
+use crate::replica::{RejectionReason, TransactionVerification};
+
+/// The time for the creation of a topic, and for the followers of a batch.
+const TIMEOUT_MS: u16 = 5000;
+const TIMEOUT: Duration = Duration::from_millis(TIMEOUT_MS as u64);
+/// The most batches that are in memory at once.
+const BATCHES_MAX: usize = 32;
+/// The most originals that are read at once. Each may be decompressed.
+const READS_MAX: usize = 2;
+
+/// Writes the dead letters of the share partitions that this broker leads.
+pub(crate) struct DeadLetterWriter {
+    node: NodeId,
+    options: Arc<Options>,
+    replicas: Arc<ReplicaManager>,
+    leaders: LeaderConnections,
+    controller: ControllerChannel,
+    batches: Semaphore,
+    reads: Semaphore,
+    failure_log: NodeDenialLog,
+    /// The written records, the calls, and the failed calls.
+    counts: [AtomicU64; 3],
+}
+
+/// Some letters are not written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct NotWritten {
+    /// The letters for lower offsets are written.
+    pub(crate) first_missing: i64,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error("its name does not begin with errors.deadletterqueue.topic.name.prefix")]
+    Prefix,
+    #[error("it does not exist, and errors.deadletterqueue.auto.create.topics.enable is false")]
+    Missing,
+    #[error("it cannot be created: {0}")]
+    NotCreated(String),
+    #[error("its option {ACCEPTS_DEAD_LETTERS} is not true")]
+    NotEnabled,
+    #[error("its size limit is too low for a record")]
+    TooLarge,
+    #[error("it refuses the records: {0}")]
+    Refused(String),
+    /// The cause usually passes within seconds.
+    #[error("its leader is not available")]
+    NoLeader,
+    #[error("the original records cannot be read")]
+    NoSource,
+}
+
+/// The partition that gets the letters.
+struct Target {
+    name: TopicPartition,
+    topic_id: TopicId,
+    leader: NodeId,
+    batch_bytes_max: usize,
+}
+
+impl DeadLetterWriter {
+    pub(crate) fn new(
+        options: Arc<Options>,
+        replicas: Arc<ReplicaManager>,
+        (connector, controller): (&NodeConnector, ControllerChannel),
+        image: ImageSource,
+    ) -> Self {
+        let node = NodeId(options.startup_config().node_id);
+        let leaders = LeaderConnections {
+            pool: ConnectionPool::new(connector.clone(), format!("broker-{node}-dead-letters")),
+            image,
+            timeout: 2 * TIMEOUT,
+            first_refusals: Default::default(),
+            denial: Default::default(),
+        };
+        Self {
+            node,
+            options,
+            replicas,
+            leaders,
+            controller,
+            batches: Semaphore::new(BATCHES_MAX),
+            reads: Semaphore::new(READS_MAX),
+            failure_log: NodeDenialLog::default(),
+            counts: Default::default(),
+        }
+    }
+
+    /// Writes a letter for each offset in ascending ranges. Succeeds without any if the group has no
+    /// dead-letter topic, or if the topic of the records is deleted.
+    pub(crate) async fn write(
+        &self,
+        key: &SharePartitionKey,
+        ranges: &[DeadRange],
+    ) -> Result<(), NotWritten> {
+        let image = (self.leaders.image)();
+        let settings = ShareSettings::of(&image, &self.options.current().config, &key.group);
+        let source = image
+            .topics
+            .topic_by_id(key.topic_id)
+            .map(|it| it.name.clone());
+        drop(image);
+        let (Some(topic), Some(source), Some(first)) =
+            (settings.dead_letter_topic, source, ranges.first())
+        else {
+            return Ok(());
+        };
+        let mut letters = Letters {
+            source: TopicPartition::new(source, key.partition),
+            group: key.group.clone(),
+            ranges: ranges.into(),
+            next_offset: first.first_offset,
+        };
+        let copied = settings.copies_dead_records.then_some(key.topic_id);
+        let [_, calls, failures] = &self.counts;
+        calls.fetch_add(1, Ordering::Relaxed);
+        let Err(failure) = Box::pin(self.write_letters(&topic, &mut letters, copied)).await else {
+            return Ok(());
+        };
+        failures.fetch_add(1, Ordering::Relaxed);
+        let (group, partition) = (&*key.group, &letters.source);
+        let is_passing = matches!(failure, Failure::NoLeader | Failure::NoSource);
+        match !is_passing && self.failure_log.is_due() {
+            true => warn!(
+                group, %partition, %topic,
+                "a share group waits for its dead-letter topic, because {failure}"
+            ),
+            false => debug!(group, %partition, %topic, %failure, "dead letters are not written"),
+        }
+        Err(NotWritten {
+            first_missing: letters.next_offset,
+        })
+    }
+
+    /// The numbers of written records, of attempts, and of failed attempts.
+    pub(crate) fn counts(&self) -> [u64; 3] {
+        self.counts.each_ref().map(|it| it.load(Ordering::Relaxed))
+    }
+
+    /// `copied` is the topic of the originals, if the letters contain them.
+    async fn write_letters(
+        &self,
+        topic: &Arc<str>,
+        letters: &mut Letters,
+        copied: Option<TopicId>,
+    ) -> Result<(), Failure> {
+        let target = match self.target(topic, letters.source.partition) {
+            Err(Failure::Missing) => {
+                self.create_topic(topic).await?;
+                self.target(topic, letters.source.partition)?
+            }
+            found => found?,
+        };
+        let mut bytes_max = target.batch_bytes_max;
+        loop {
+            let Some((first, _)) = letters.offsets().next() else {
+                return Ok(());
+            };
+            letters.next_offset = first;
+            let _permit = self.batches.acquire().await;
+            let batch = match copied {
+                Some(source) => {
+                    self.batch_with_originals(source, letters, bytes_max)
+                        .await?
+                }
+                None => letters.first_batch(None, bytes_max, clock::wall_ms()),
+            };
+            let size = batch.bytes.len();
+            let written = match target.leader == self.node {
+                true => self.append(&target, batch.bytes).await,
+                false => self.produce(&target, batch.bytes).await,
+            };
+            match written {
+                // The leader may have a lower limit, or a codec that enlarges the batch.
+                Err(Failure::TooLarge) if size <= bytes_max => bytes_max = size - size / 4,
+                Err(failure) => return Err(failure),
+                Ok(()) => {
+                    self.counts[0].fetch_add(batch.count, Ordering::Relaxed);
+                    (letters.next_offset, bytes_max) = (batch.next_offset, target.batch_bytes_max);
+                }
+            }
+        }
+    }
+
+    fn target(&self, name: &Arc<str>, source_index: i32) -> Result<Target, Failure> {
+        let (image, options) = ((self.leaders.image)(), self.options.current());
+        let prefix = &options.config.errors_deadletterqueue_topic_name_prefix;
+        if !name.starts_with(prefix.as_str()) || name.starts_with("__") {
+            return Err(Failure::Prefix);
+        }
+        let topic = image.topics.topic_by_name(name).ok_or(Failure::Missing)?;
+        let resource = Resource::topic(&**name);
+        let option = |name| image.configs.option_value(&resource, name);
+        if !option(ACCEPTS_DEAD_LETTERS).is_some_and(is_true) {
+            return Err(Failure::NotEnabled);
+        }
+        let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
+        let index = source_index % count.max(1);
+        let partition = topic.partitions.get(&index).filter(|it| it.has_leader());
+        let limit = option("max.message.bytes").and_then(|text| text.trim().parse().ok());
+        Ok(Target {
+            name: TopicPartition::new(name.clone(), index),
+            topic_id: topic.id,
+            leader: partition.ok_or(Failure::NoLeader)?.leader,
+            batch_bytes_max: limit
+                .unwrap_or(options.config.message_max_bytes)
+                .unsigned_abs() as usize,
+        })
+    }
+
+    /// Creates the topic if the options allow that. Fails until this broker knows the topic.
+    async fn create_topic(&self, name: &str) -> Result<(), Failure> {
+        if !(self.options.current().config).errors_deadletterqueue_auto_create_topics_enable {
+            return Err(Failure::Missing);
+        }
+        let options = [
+            (ACCEPTS_DEAD_LETTERS, "true"),
+            ("message.timestamp.type", "CreateTime"),
+        ];
+        let options = options.map(|(name, value)| {
+            CreatableTopicConfig::default()
+                .with_name(name.into())
+                .with_value(Some(value.into()))
+        });
+        let config = self.options.current();
+        let replicas = config.config.default_replication_factor.try_into();
+        let topic = CreatableTopic::default()
+            .with_name(TopicName(name.to_owned().into()))
+            .with_num_partitions(config.config.num_partitions)
+            .with_replication_factor(replicas.unwrap_or(i16::MAX))
+            .with_configs(options.into());
+        let request = CreateTopicsRequest::default()
+            .with_topics(vec![topic])
+            .with_timeout_ms(TIMEOUT_MS.into());
+        let response = self.controller.call(&request, TIMEOUT).await;
+        let response = response.map_err(|error| Failure::NotCreated(error.to_string()))?;
+        for result in response.topics {
+            match ErrorCode::check(result.error_code) {
+                Ok(()) => info!(topic = name, "created a dead-letter topic"),
+                Err(ErrorCode::TopicAlreadyExists) => {}
+                Err(code) => {
+                    let why = result
+                        .error_message
+                        .as_deref()
+                        .unwrap_or_else(|| code.message());
+                    return Err(Failure::NotCreated(why.to_owned()));
+                }
+            }
+        }
+        match (self.leaders.image)().topics.topic_by_name(name) {
+            Some(_) => Ok(()),
+            None => Err(Failure::NoLeader),
+        }
+    }
+
+    async fn batch_with_originals(
+        &self,
+        source: TopicId,
+        letters: &Letters,
+        bytes_max: usize,
+    ) -> Result<LetterBatch, Failure> {
+        let partition = self.replicas.partition(source, letters.source.partition);
+        let partition = partition.ok_or(Failure::NoSource)?;
+        let _permit = self.reads.acquire().await;
+        let (log, letters) = (partition.clone(), letters.clone());
+        let build = move || {
+            // Retention may have deleted the first records, but not the others.
+            let first = letters.next_offset.max(log.offsets().log_start_offset);
+            let read_bytes = (letters
+                .offsets()
+                .take(BATCH_BYTES / READ_BYTES_PER_LETTER)
+                .count())
+                * READ_BYTES_PER_LETTER;
+            let batches = match log.read_batches(first, read_bytes) {
+                Ok(batches) => batches,
+                Err(fault) if fault.is_corruption() => Bytes::new(),
+                Err(fault) => return Err(fault),
+            };
+            let originals = Originals {
+                batches: &batches,
+                inflated_bytes_max: log.reader().config().inflated_bytes_max,
+            };
+            Ok(letters.first_batch(Some(originals), bytes_max, clock::wall_ms()))
+        };
+        let built = partition.run_blocking_read(build).await;
+        built.map_err(|_| Failure::NoSource)
+    }
+
+    async fn append(&self, target: &Target, batch: Bytes) -> Result<(), Failure> {
+        let partition = self
+            .replicas
+            .partition(target.topic_id, target.name.partition);
+        let partition = partition.ok_or(Failure::NoLeader)?;
+        let role = partition.check_leader(-1).map_err(|_| Failure::NoLeader)?;
+        let appended = partition.append(batch, TransactionVerification::NotRequired, true);
+        let fault = match appended.await {
+            Ok(appended) => {
+                let (end, timeout) = (appended.last_offset + 1, clock::sleep(TIMEOUT));
+                let commit =
+                    commit::wait_until_committed_by(partition, end, role.leader_epoch, timeout);
+                match commit.await {
+                    Ok(()) => return Ok(()),
+                    Err(fault) => fault,
+                }
+            }
+            Err(LeaderAppendError::Unavailable(fault)) => fault,
+            Err(LeaderAppendError::Rejected(rejection)) => {
+                let reason = rejection.reason;
+                return Err(
+                    match matches!(
+                        reason,
+                        RejectionReason::TooLarge | RejectionReason::LargerThanSegment
+                    ) {
+                        true => Failure::TooLarge,
+                        false => Failure::Refused(reason.to_string()),
+                    },
+                );
+            }
+        };
+        Err(Failure::Refused(fault.to_string()))
+    }
+
+    async fn produce(&self, target: &Target, batch: Bytes) -> Result<(), Failure> {
+        let partition = PartitionProduceData::default()
+            .with_index(target.name.partition)
+            .with_records(Some(batch));
+        let topic = TopicProduceData::default()
+            .with_name(TopicName(target.name.topic.to_string().into()))
+            .with_topic_id(target.topic_id.into())
+            .with_partition_data(vec![partition]);
+        let request = ProduceRequest::default()
+            .with_acks(-1)
+            .with_timeout_ms(TIMEOUT_MS.into())
+            .with_topic_data(vec![topic]);
+        let response = self.leaders.call(target.leader, &request).await;
+        let topics = response.iter().flat_map(|it| &it.responses);
+        let result = topics.flat_map(|it| &it.partition_responses).next();
+        match ErrorCode::check(result.ok_or(Failure::NoLeader)?.error_code) {
+            Ok(()) => Ok(()),
+            Err(ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge) => {
+                Err(Failure::TooLarge)
+            }
+            Err(ErrorCode::NotLeaderOrFollower | ErrorCode::UnknownTopicId) => {
+                self.leaders.record_refusal(target.leader);
+                Err(Failure::NoLeader)
+            }
+            Err(code) => Err(Failure::Refused(code.message().to_owned())),
+        }
+    }
+}
+
+/// A few letters need no large read. The first batch is read whatever its size.
+const READ_BYTES_PER_LETTER: usize = 16 << 10;

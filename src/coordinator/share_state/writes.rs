@@ -1,0 +1,285 @@
+//! Orders, merges and batches writes of share state. Nothing here waits for more writes: only those
+//! that would have to wait anyway are combined.
+//!
+//! A share partition has one write under way, with all its attempts, and the writes behind that are
+//! merged into one. Their number is limited by the locks of the share partition.
+
+use std::collections::VecDeque;
+use std::collections::hash_map::Entry;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+
+use super::requests::{SharePartitionKey, WriteState, progress_after};
+use crate::base::{FastMap, NodeId};
+use crate::os::tasks::Tasks;
+use crate::protocol::error::{ErrorCode, Refusal};
+
+/// The most share partitions in one message.
+pub(super) const CALLS_PER_MESSAGE: usize = 1000;
+/// A merged write stays far below the size limit of a batch with this many ranges.
+const MERGED_RANGES_MAX: usize = 10_000;
+/// The most messages with writes of one group that are on their way to one broker.
+const MESSAGES_IN_FLIGHT_MAX: usize = 4;
+
+type Written = Result<(), Refusal>;
+
+/// The writes that wait, for each share partition with a write under way.
+pub(super) struct WriteQueues {
+    /// An entry without a write only waits for those before it.
+    waiting: Mutex<FastMap<SharePartitionKey, VecDeque<Waiting<Option<WriteState>>>>>,
+    tasks: Tasks,
+}
+
+type Waiting<T> = (T, oneshot::Sender<Written>);
+
+/// The result of a write. The write goes on if this is dropped.
+pub(crate) struct PendingWrite(Pending);
+
+enum Pending {
+    /// The write runs in this future, so that it needs no other task.
+    First(BoxFuture<'static, Written>, Arc<WriteQueues>),
+    Queued(oneshot::Receiver<Written>),
+    Done,
+}
+
+/// The right to write a share partition. If it is dropped, the waiting writes fail.
+struct Turn {
+    queues: Arc<WriteQueues>,
+    /// `None` once the queue is gone.
+    key: Option<SharePartitionKey>,
+}
+
+impl WriteQueues {
+    pub(super) fn new(tasks: Tasks) -> Self {
+        Self {
+            waiting: Mutex::default(),
+            tasks,
+        }
+    }
+
+    /// Queues a write. `perform` may also get the writes that are queued behind it.
+    pub(super) fn push<P, F>(self: &Arc<Self>, write: WriteState, perform: P) -> PendingWrite
+    where
+        P: Fn(WriteState) -> F + Send + 'static,
+        F: Future<Output = Written> + Send + 'static,
+    {
+        match self.waiting.lock().entry(write.key.clone()) {
+            Entry::Vacant(free) => drop(free.insert(VecDeque::new())),
+            Entry::Occupied(mut queue) => {
+                let (sender, receiver) = oneshot::channel();
+                queue.get_mut().push_back((Some(write), sender));
+                return PendingWrite(Pending::Queued(receiver));
+            }
+        }
+        let mut turn = Turn {
+            queues: self.clone(),
+            key: Some(write.key.clone()),
+        };
+        let first = async move {
+            let performing = perform(write);
+            let result = performing.await;
+            if let Some(next) = turn.next_write() {
+                let tasks = turn.queues.tasks.clone();
+                tasks.spawn_until_stopped("share-state-writes", turn.drain(next, perform));
+            }
+            result
+        };
+        PendingWrite(Pending::First(Box::pin(first), self.clone()))
+    }
+
+    /// Waits until the present writes of a share partition have ended.
+    pub(super) async fn wait_for_writes(&self, key: &SharePartitionKey) {
+        let (sender, receiver) = oneshot::channel();
+        match self.waiting.lock().get_mut(key) {
+            Some(queue) => queue.push_back((None, sender)),
+            None => return,
+        }
+        // The sender is dropped when its turn comes.
+        let _ = receiver.await;
+    }
+
+    #[cfg(test)]
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.lock().is_empty()
+    }
+}
+
+type Merged = (WriteState, Vec<oneshot::Sender<Written>>);
+
+impl Turn {
+    /// Merges the first waiting writes. If there is none, the turn ends.
+    fn next_write(&mut self) -> Option<Merged> {
+        let mut waiting = self.queues.waiting.lock();
+        let queue = waiting.get_mut(self.key.as_ref()?)?;
+        let (mut merged, mut senders) = loop {
+            match queue.pop_front() {
+                Some((Some(write), sender)) => break (write, vec![sender]),
+                Some((None, _)) => {}
+                None => {
+                    waiting.remove(&self.key.take()?);
+                    return None;
+                }
+            }
+        };
+        while let Some((Some(next), sender)) = queue
+            .pop_front_if(|(next, _)| next.as_ref().is_some_and(|next| can_merge(&merged, next)))
+        {
+            (merged.start_offset, merged.delivery_complete_count) =
+                progress_after((merged.start_offset, merged.delivery_complete_count), &next);
+            merged.batches.extend(next.batches);
+            senders.push(sender);
+        }
+        Some((merged, senders))
+    }
+
+    async fn drain<F>(mut self, first: Merged, perform: impl Fn(WriteState) -> F)
+    where
+        F: Future<Output = Written>,
+    {
+        let mut next = Some(first);
+        while let Some((write, senders)) = next {
+            let performing = perform(write);
+            let result = performing.await;
+            for sender in senders {
+                // The result of a write may have been dropped.
+                let _ = sender.send(result.clone());
+            }
+            next = self.next_write();
+        }
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        if let Some(key) = &self.key {
+            self.queues.waiting.lock().remove(key);
+        }
+    }
+}
+
+fn can_merge(write: &WriteState, next: &WriteState) -> bool {
+    (write.state_epoch, write.leader_epoch) == (next.state_epoch, next.leader_epoch)
+        && write.batches.len() + next.batches.len() <= MERGED_RANGES_MAX
+}
+
+impl Future for PendingWrite {
+    type Output = Written;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Written> {
+        let result = match &mut self.0 {
+            Pending::First(write, _) => ready!(write.as_mut().poll(cx)),
+            Pending::Queued(receiver) => or_stopped(ready!(Pin::new(receiver).poll(cx))),
+            Pending::Done => return Poll::Pending,
+        };
+        self.0 = Pending::Done;
+        Poll::Ready(result)
+    }
+}
+
+impl Drop for PendingWrite {
+    fn drop(&mut self) {
+        // A runtime that is being dropped takes no more tasks.
+        if let Pending::First(write, queues) = std::mem::replace(&mut self.0, Pending::Done)
+            && tokio::runtime::Handle::try_current().is_ok()
+        {
+            let finish = async move { drop(write.await) };
+            queues
+                .tasks
+                .spawn_until_stopped("share-state-write", finish);
+        }
+    }
+}
+
+fn or_stopped(received: Result<Written, oneshot::error::RecvError>) -> Written {
+    received.unwrap_or_else(|_| Err(ErrorCode::CoordinatorNotAvailable.into()))
+}
+
+/// The writes on their way to other brokers, by broker and group, since a message has one group.
+pub(super) struct Outboxes {
+    boxes: Mutex<FastMap<(NodeId, Arc<str>), Outbox>>,
+    tasks: Tasks,
+}
+
+#[derive(Default)]
+struct Outbox {
+    writes: VecDeque<Waiting<WriteState>>,
+    /// The number of tasks that send them.
+    senders: usize,
+}
+
+impl Outboxes {
+    pub(super) fn new(tasks: Tasks) -> Self {
+        Self {
+            boxes: Mutex::default(),
+            tasks,
+        }
+    }
+
+    /// Sends a write once, together with others if they wait. `send` sends one message.
+    pub(super) async fn send<S, F>(
+        self: &Arc<Self>,
+        node: NodeId,
+        write: WriteState,
+        send: S,
+    ) -> Written
+    where
+        S: Fn(Vec<WriteState>) -> F + Send + 'static,
+        F: Future<Output = Vec<Written>> + Send + 'static,
+    {
+        let (address, (sender, receiver)) = ((node, write.key.group.clone()), oneshot::channel());
+        let needs_sender = {
+            let mut boxes = self.boxes.lock();
+            let outbox = boxes.entry(address.clone()).or_default();
+            // The sender for an earlier write also takes this one.
+            let needs_sender = outbox.writes.is_empty() && outbox.senders < MESSAGES_IN_FLIGHT_MAX;
+            outbox.senders += usize::from(needs_sender);
+            outbox.writes.push_back((write, sender));
+            needs_sender
+        };
+        if needs_sender {
+            let this = self.clone();
+            self.tasks
+                .spawn_until_stopped("share-state-sender", async move {
+                    while let Some((writes, senders)) = this.take(&address) {
+                        let sending = send(writes);
+                        for (result, sender) in sending.await.into_iter().zip(senders) {
+                            let _ = sender.send(result);
+                        }
+                    }
+                });
+        }
+        let received = self.tasks.until_stopped(receiver).await;
+        received.map_or_else(
+            || Err(ErrorCode::CoordinatorNotAvailable.into()),
+            or_stopped,
+        )
+    }
+
+    /// Removes the writes for one message. If there is none, the sender must end.
+    fn take(
+        &self,
+        address: &(NodeId, Arc<str>),
+    ) -> Option<(Vec<WriteState>, Vec<oneshot::Sender<Written>>)> {
+        let mut boxes = self.boxes.lock();
+        let outbox = boxes.get_mut(address)?;
+        if !outbox.writes.is_empty() {
+            let count = outbox.writes.len().min(CALLS_PER_MESSAGE);
+            return Some(outbox.writes.drain(..count).unzip());
+        }
+        outbox.senders -= 1;
+        if outbox.senders == 0 {
+            boxes.remove(address);
+        }
+        None
+    }
+
+    #[cfg(test)]
+    pub(super) fn is_empty(&self) -> bool {
+        self.boxes.lock().is_empty()
+    }
+}
