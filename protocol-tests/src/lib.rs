@@ -7,6 +7,7 @@
 //! Tests wait for a log line, an exit, a response or a condition ([`wait`]), up to a time limit.
 
 pub mod acls;
+mod baseline;
 pub mod bench;
 pub mod broker;
 pub mod built_in_tools;

@@ -10,7 +10,7 @@ use crc_fast::CrcAlgorithm;
 
 use crate::log_dirs::{names_in, utf8};
 use crate::transcript::Transcript;
-use crate::{Broker, BrokerKind, KafkaRelease};
+use crate::{Broker, BrokerKind, KafkaRelease, baseline};
 
 /// A hash of everything that Kafka's output depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,7 +106,10 @@ pub fn both_sides(
     key: Key,
     scenario: impl Fn(BrokerKind) -> Transcript,
 ) -> [Transcript; 2] {
-    let ours = scenario(BrokerKind::from_env());
+    let mut ours = scenario(BrokerKind::from_env());
+    if KafkaRelease::selected() == KafkaRelease::V4_1 {
+        ours.map_outputs(baseline::from_newer_share_groups);
+    }
     let recording = Recording::new(name, key.with_steps(&ours));
     let theirs = recording.read_or_run(|| scenario(BrokerKind::ApacheKafka));
     [ours, theirs]

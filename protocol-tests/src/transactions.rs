@@ -203,8 +203,9 @@ pub fn init_request(transactional_id: &str, timeout_ms: i32) -> InitProducerIdRe
 pub fn find_coordinator(client: &mut Connection, key_type: i8, key: &str) -> i32 {
     let request = FindCoordinatorRequest::default()
         .with_key_type(key_type)
-        .with_key(str_bytes(key));
-    call_ok(client, 3, &request, |it| it.error_code).node_id.0
+        .with_coordinator_keys(vec![str_bytes(key)]);
+    let response = call_ok(client, 6, &request, |it| it.coordinators[0].error_code);
+    response.coordinators[0].node_id.0
 }
 
 /// Returns an id of a group or producer that Kafka assigns to this partition of its internal topic.

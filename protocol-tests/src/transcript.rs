@@ -29,6 +29,12 @@ impl Transcript {
         self.entries.pop().expect("there is a step").output
     }
 
+    pub(crate) fn map_outputs(&mut self, change: impl Fn(&str) -> String) {
+        for entry in &mut self.entries {
+            entry.output = change(&entry.output);
+        }
+    }
+
     pub(crate) fn steps(&self) -> impl Iterator<Item = &str> {
         self.entries.iter().map(|entry| entry.step.as_str())
     }

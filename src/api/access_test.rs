@@ -598,7 +598,8 @@ async fn throttled_clients_learn_their_throttle_time() {
             "VoterMessage",
             "WriteTxnMarkers",
         ];
-        assert_eq!(has_field, !without_field.contains(&name), "{name}");
+        let lacks_field = without_field.contains(&name) || name.contains("ShareGroupState");
+        assert_eq!(has_field, !lacks_field, "{name}");
         assert_eq!(
             response.contains("throttle_time_ms: 1000,"),
             has_field,

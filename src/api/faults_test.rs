@@ -78,6 +78,7 @@ async fn the_request_of_each_api_gets_the_error_or_is_exempt() {
         let frame = story.broker.call((case.frame)()).await.unwrap();
         let response = (case.format_response)(frame, api.max);
         let is_exempt = api.handlers.broker.is_none()
+            || api.name().contains("ShareGroupState")
             || ["WriteTxnMarkers", "AddPartitionsToTxn"].contains(&api.name());
         assert_eq!(
             response.contains("error_code: 44"),

@@ -189,7 +189,7 @@ mod tests {
             .lines()
             .filter(|line| line.starts_with("| `"))
             .collect();
-        assert_eq!(rows.len(), 400);
+        assert_eq!(rows.len(), 421);
         for row in rows {
             assert_eq!(row.matches('|').count(), 7, "{row}");
         }

@@ -14,7 +14,7 @@
 //! - [`broker_keys`]: the table of the options of a broker
 //! - [`topic`]: the options of a topic
 //! - [`group`]: the options of a group
-//! - [`share`]: the values that apply to a share group, within the limits of the broker
+//! - [`share`]: the limits of a broker for the options of a share group
 //! - [`client_metrics`]: the options of a subscription to client metrics
 //! - [`quota`]: the tables of quotas
 //! - [`broker`]: values that follow from several options of a broker

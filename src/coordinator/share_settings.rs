@@ -1,6 +1,10 @@
 //! Decides from the metadata whether share groups are served, and which options apply to one.
 
-pub(crate) use crate::config::share::{OffsetReset, ShareSettings};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::config::share::{DEAD_LETTER_TOPIC, bounded_values, is_true};
+use crate::config::validator::parse_duration_ms;
 use crate::config::{BrokerConfig, OptionValues};
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::{Resource, ResourceType};
@@ -16,6 +20,32 @@ pub(crate) fn serves_dead_letters(image: &MetadataImage) -> bool {
     image.features.feature_level(SHARE_VERSION) >= DEAD_LETTERS_LEVEL
 }
 
+/// The effective options of a share group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ShareSettings {
+    pub(crate) heartbeat_interval: Duration,
+    pub(crate) session_timeout: Duration,
+    pub(crate) assignment_interval: Duration,
+    pub(crate) lock_duration: Duration,
+    pub(crate) delivery_count_limit: i16,
+    pub(crate) record_locks_max: i32,
+    pub(crate) allows_renewal: bool,
+    pub(crate) is_read_committed: bool,
+    pub(crate) offset_reset: OffsetReset,
+    pub(crate) dead_letter_topic: Option<Arc<str>>,
+    /// Whether dead letters contain the key and the value of their records.
+    pub(crate) copies_dead_records: bool,
+}
+
+/// Where a share partition without a start offset begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OffsetReset {
+    Latest,
+    Earliest,
+    /// At the first record that is at most this old.
+    ByDuration(Duration),
+}
+
 impl ShareSettings {
     /// The settings of a group. It has no dead-letter topic while the cluster does not serve these.
     pub(crate) fn of(image: &MetadataImage, config: &BrokerConfig, group: &str) -> Self {
@@ -29,5 +59,145 @@ impl ShareSettings {
             .dead_letter_topic
             .take_if(|_| !serves_dead_letters(image));
         settings
+    }
+
+    fn from_options(own: &OptionValues, broker: &BrokerConfig) -> Self {
+        let text = |name: &str| own.get(name).map(|text| text.trim());
+        let [heartbeat, session, lock, deliveries, locks, assignment] = bounded_values(own, broker);
+        let time = |ms: i32| Duration::from_millis(ms.unsigned_abs().into());
+        let dead_letter_topic = text(DEAD_LETTER_TOPIC).filter(|name| !name.is_empty());
+        Self {
+            heartbeat_interval: time(heartbeat),
+            session_timeout: time(session),
+            assignment_interval: time(assignment),
+            lock_duration: time(lock),
+            delivery_count_limit: deliveries.try_into().unwrap_or(i16::MAX),
+            record_locks_max: locks,
+            allows_renewal: text("share.renew.acknowledge.enable").is_none_or(is_true),
+            is_read_committed: text("share.isolation.level") == Some("read_committed"),
+            offset_reset: text("share.auto.offset.reset")
+                .and_then(OffsetReset::parse)
+                .unwrap_or(OffsetReset::Latest),
+            dead_letter_topic: dead_letter_topic.map(Arc::from),
+            copies_dead_records: text("errors.deadletterqueue.copy.record.enable")
+                .is_some_and(is_true),
+        }
+    }
+}
+
+impl OffsetReset {
+    fn parse(text: &str) -> Option<Self> {
+        match text {
+            "latest" => Some(Self::Latest),
+            "earliest" => Some(Self::Earliest),
+            _ => {
+                let ms = parse_duration_ms(text.strip_prefix("by_duration:")?)?;
+                Some(Self::ByDuration(Duration::from_millis(ms.try_into().ok()?)))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{alter, properties};
+
+    fn broker(options: &str) -> Result<BrokerConfig, String> {
+        let parsed = BrokerConfig::from_properties(&properties::parse_pairs(options));
+        parsed.map(|(config, _)| config).map_err(|it| it.message)
+    }
+
+    fn own(options: &str) -> OptionValues {
+        properties::parse_pairs(options).into_iter().collect()
+    }
+
+    #[test]
+    fn a_group_without_options_has_the_defaults_of_kafka() {
+        let expected = ShareSettings {
+            heartbeat_interval: Duration::from_secs(5),
+            session_timeout: Duration::from_secs(45),
+            assignment_interval: Duration::from_secs(1),
+            lock_duration: Duration::from_secs(30),
+            delivery_count_limit: 5,
+            record_locks_max: 2000,
+            allows_renewal: true,
+            is_read_committed: false,
+            offset_reset: OffsetReset::Latest,
+            dead_letter_topic: None,
+            copies_dead_records: false,
+        };
+        let settings = ShareSettings::from_options(&own(""), &broker("").unwrap());
+        assert_eq!(settings, expected);
+    }
+
+    #[test]
+    fn every_option_of_a_group_has_its_effect() {
+        let own = own(
+            "share.heartbeat.interval.ms=6000\nshare.session.timeout.ms=50000\n\
+            share.assignment.interval.ms=0\nshare.record.lock.duration.ms=20000 \n\
+            share.delivery.count.limit=7\nshare.partition.max.record.locks=300\n\
+            share.renew.acknowledge.enable=FALSE\nshare.isolation.level=read_committed\n\
+            share.auto.offset.reset=by_duration:PT1M\nerrors.deadletterqueue.topic.name=dlq.a\n\
+            errors.deadletterqueue.copy.record.enable=True",
+        );
+        let expected = ShareSettings {
+            heartbeat_interval: Duration::from_secs(6),
+            session_timeout: Duration::from_secs(50),
+            assignment_interval: Duration::ZERO,
+            lock_duration: Duration::from_secs(20),
+            delivery_count_limit: 7,
+            record_locks_max: 300,
+            allows_renewal: false,
+            is_read_committed: true,
+            offset_reset: OffsetReset::ByDuration(Duration::from_secs(60)),
+            dead_letter_topic: Some("dlq.a".into()),
+            copies_dead_records: true,
+        };
+        let broker = broker("").unwrap();
+        assert_eq!(alter::check_group(&own, &broker), Ok(()));
+        assert_eq!(ShareSettings::from_options(&own, &broker), expected);
+    }
+
+    #[test]
+    fn a_value_beyond_the_limits_is_refused_and_a_stored_one_is_clamped() {
+        let broker = broker("").unwrap();
+        for (option, why) in [
+            ("share.delivery.count.limit=11", "2 to 10"),
+            ("share.partition.max.record.locks=4001", "100 to 4000"),
+            ("share.assignment.interval.ms=15001", "0 to 15000"),
+            ("share.record.lock.duration.ms=14999", "15000 to 60000"),
+        ] {
+            let (name, _) = option.split_once('=').unwrap();
+            let error = alter::check_group(&own(option), &broker).unwrap_err();
+            let expected = format!("{name} must be in the range {why} inclusive.");
+            assert_eq!(error.message, expected);
+        }
+        let stored = own("share.delivery.count.limit=11\nshare.record.lock.duration.ms=1000");
+        let settings = ShareSettings::from_options(&stored, &broker);
+        assert_eq!(settings.delivery_count_limit, 10);
+        assert_eq!(settings.lock_duration, Duration::from_secs(15));
+    }
+
+    #[test]
+    fn an_internal_topic_is_no_dead_letter_topic() {
+        let own = own("errors.deadletterqueue.topic.name= __consumer_offsets");
+        let error = alter::check_group(&own, &broker("").unwrap()).unwrap_err();
+        assert!(error.message.ends_with("must not start with '__'"));
+    }
+
+    #[test]
+    fn the_locks_of_a_broker_may_exceed_a_maximum_that_is_not_set() {
+        let many = "group.share.partition.max.record.locks=9000\n";
+        let settings = ShareSettings::from_options(&own(""), &broker(many).unwrap());
+        assert_eq!(settings.record_locks_max, 9000);
+        assert_eq!(
+            broker(&format!(
+                "{many}group.share.max.partition.max.record.locks=4000"
+            ))
+            .unwrap_err(),
+            "group.share.max.partition.max.record.locks must be greater than or equal to \
+             group.share.partition.max.record.locks"
+        );
     }
 }

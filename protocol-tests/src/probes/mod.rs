@@ -374,7 +374,10 @@ impl<'a> ScenarioRunner<'a> {
             .any(|code| codes.contains(code))
     }
 
-    fn compare(&self, entry: &ProbeEntry, response: Value) -> Result<(), Vec<String>> {
+    fn compare(&self, entry: &ProbeEntry, mut response: Value) -> Result<(), Vec<String>> {
+        if crate::KafkaRelease::selected() == crate::KafkaRelease::V4_1 {
+            crate::baseline::translate_response(&mut response);
+        }
         let response = compare::normalize(response, &self.variables, entry.flag("ordered"));
         let mut expected: BTreeMap<String, Value> = entry
             .map("expect")

@@ -417,7 +417,7 @@ fn send_invalid_requests(client: &mut Client) {
         ("group.version", 1, 0),
         ("group.version", 9, 1),
         ("group.version", -1, 1),
-        ("share.version", 1, 2),
+        ("kraft.version", 1, 2),
         ("streams.version", 0, 2),
         ("streams.version", 1, 1),
         ("kraft.version", 0, 2),

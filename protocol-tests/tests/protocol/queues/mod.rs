@@ -1,3 +1,4 @@
 //! Share groups, for which the model is Apache Kafka 4.4.
 
 mod reported_share_bugs_are_absent;
+mod share_coordinator_keeps_state;

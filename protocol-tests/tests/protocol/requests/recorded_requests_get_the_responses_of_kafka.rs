@@ -42,7 +42,6 @@ const MISSING_APIS: &[&str] = &[
     "AlterShareGroupOffsets",
     "DeleteShareGroupOffsets",
     "DescribeShareGroupOffsets",
-    "ReadShareGroupState",
     "ShareAcknowledge",
     "ShareFetch",
     "ShareGroupDescribe",
@@ -50,7 +49,7 @@ const MISSING_APIS: &[&str] = &[
 ];
 
 /// The number of probes that Barnabas matches. A skipped step also skips those that depend on it.
-const MATCHES: usize = 1030;
+const MATCHES: usize = 1031;
 
 /// The scenarios that race with short timeouts or pauses in the recording, which a stall can outlast.
 const TIMED: &[&str] = &[

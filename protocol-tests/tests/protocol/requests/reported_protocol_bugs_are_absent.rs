@@ -82,13 +82,19 @@ fn api_versions_and_features_match_kafka() {
         })
         .collect();
     finalized.sort();
-    let wanted = [
+    let mut wanted = vec![
         ("eligible.leader.replicas.version", 1),
         ("group.version", 1),
         ("metadata.version", 27),
         ("transaction.version", 2),
     ];
-    let wanted = wanted.map(|(name, level)| (name.to_owned(), level, level));
+    if broker.kind() == BrokerKind::Barnabas {
+        wanted.insert(3, ("share.version", 1));
+    }
+    let wanted = wanted
+        .into_iter()
+        .map(|(name, level)| (name.to_owned(), level, level));
+    let wanted: Vec<_> = wanted.collect();
     assert_eq!(finalized, wanted);
     assert!(response.finalized_features_epoch >= 0);
 
