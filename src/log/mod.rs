@@ -7,6 +7,7 @@
 //! - [`pipelined_batches`]: appends several batches with one write
 //! - [`copied_batches`]: appends the batches of another log
 //! - [`read`]: reads it without locking it
+//! - [`batch_list`]: lists the batches at an offset
 //! - [`record_time`]: finds the timestamp at an offset
 //! - [`record_count`]: counts the records that consumers get
 //! - [`validator`]: checks a batch before a leader appends it
@@ -40,6 +41,7 @@
 //! - [`fault`]: errors of the disk, and corrupt files
 
 mod active_segment;
+pub(crate) mod batch_list;
 mod checkpoint;
 pub(crate) mod clean;
 pub(crate) mod config;

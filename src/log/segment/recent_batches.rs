@@ -4,6 +4,7 @@
 //! Only segments that were appended to have such positions. The log limits their total number.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct RecentBatch {
@@ -83,6 +84,20 @@ impl RecentBatches {
             base_offset: batch.base_offset,
             position,
             size: end - position,
+        })
+    }
+
+    /// The offsets and positions of the batches from the first one that reaches `offset`; none if
+    /// that may precede those in memory.
+    pub(crate) fn iter_from(&self, offset: i64) -> impl Iterator<Item = (Range<i64>, Range<u64>)> {
+        let first = self.index_of_batch_with(offset).unwrap_or(usize::MAX);
+        (first..self.batches.len()).map(|at| {
+            let (batch, next) = (self.batches[at], self.batches.get(at + 1));
+            let end = next.map_or(self.end_position, |it| it.position.into());
+            (
+                batch.base_offset..batch.last_offset() + 1,
+                batch.position.into()..end,
+            )
         })
     }
 

@@ -22,6 +22,7 @@ use super::replica_move::ReplicaMove;
 use super::wait_list::WaitList;
 use super::withdrawal::Withdrawal;
 use crate::base::{DirectoryId, LeaderEpoch, NodeId, TopicId, TopicPartition};
+use crate::log::batch_list::{BatchList, BatchRange};
 use crate::log::config::LogConfig;
 use crate::log::dirs::LogHandle;
 use crate::log::dirs::log_dir::LogDir;
@@ -760,6 +761,19 @@ impl Partition {
         // thread.
         let in_page_cache = || disk::with_nonblocking_reads(|| self.reader.locate(range)).ok();
         self.reader.locate_in_memory(range).or_else(in_page_cache)
+    }
+
+    /// Lists the batches of a range, on the blocking pool if the disk is needed.
+    pub(crate) async fn list_batches(
+        &self,
+        range: BatchRange,
+    ) -> Result<Option<BatchList>, PartitionFault> {
+        if let Ok(list) = disk::with_nonblocking_reads(|| self.reader.list_batches(&range)) {
+            return Ok(list);
+        }
+        let reader = self.reader.clone();
+        self.run_blocking_read(move || reader.list_batches(&range))
+            .await
     }
 
     /// The aborted transactions that a `read_committed` consumer of `slice` must filter out.

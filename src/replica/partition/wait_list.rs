@@ -25,6 +25,7 @@ struct RegisteredWaiters {
 #[derive(Debug)]
 enum Waiter {
     Repeated(Arc<Notify>),
+    Always(Waker),
     Once(Waker),
 }
 
@@ -39,6 +40,11 @@ impl WaitList {
     /// Registers `waker`, which is notified at every change from now on.
     pub(crate) fn register(self: &Arc<Self>, waker: &Arc<Notify>) -> WaitRegistration {
         self.insert(Waiter::Repeated(waker.clone()))
+    }
+
+    /// Like [`Self::register`], for a waker that decides itself which tasks a change concerns.
+    pub(crate) fn register_waker(self: &Arc<Self>, waker: Waker) -> WaitRegistration {
+        self.insert(Waiter::Always(waker))
     }
 
     /// Registers `waker` for the next change only, so that a forgotten one costs later changes nothing.
@@ -66,9 +72,9 @@ impl WaitList {
         waiting.wakers.retain(|_, waiter| {
             match waiter {
                 Waiter::Repeated(waker) => waker.notify_one(),
-                Waiter::Once(waker) => waker.wake_by_ref(),
+                Waiter::Always(waker) | Waiter::Once(waker) => waker.wake_by_ref(),
             }
-            matches!(waiter, Waiter::Repeated(_))
+            !matches!(waiter, Waiter::Once(_))
         });
         self.count.store(waiting.wakers.len(), Ordering::SeqCst);
     }
