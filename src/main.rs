@@ -20,6 +20,7 @@ mod quorum;
 mod replica;
 mod security;
 mod server;
+mod share;
 #[cfg(test)]
 mod sim;
 #[cfg(test)]

@@ -67,6 +67,19 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "share",
+        &[
+            "base",
+            "os",
+            "protocol",
+            "config",
+            "log",
+            "metadata",
+            "replica",
+            "coordinator",
+        ],
+    ),
+    (
         "tools",
         &[
             "base",
@@ -98,6 +111,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "quorum",
             "replica",
             "coordinator",
+            "share",
             "net",
         ],
     ),
@@ -117,6 +131,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "quorum",
             "replica",
             "coordinator",
+            "share",
             "net",
             "api",
         ],
@@ -137,6 +152,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "quorum",
             "replica",
             "coordinator",
+            "share",
             "net",
             "api",
             "http",
@@ -219,6 +235,7 @@ const PURE_MODULES: &[&str] = &[
     "replica/partition/leadership.rs",
     "replica/partition/selector.rs",
     "replica/partition/withdrawal.rs",
+    "share/partition",
     "tools/balance/planner",
 ];
 const IMPURE_WORDS: &[&str] = &["tokio::", ".await"];

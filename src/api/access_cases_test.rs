@@ -49,6 +49,10 @@ use crate::protocol::error::ErrorCode::{
     self, ClusterAuthorizationFailed, DelegationTokenAuthorizationFailed, GroupAuthorizationFailed,
     TopicAuthorizationFailed, TransactionalIdAuthorizationFailed,
 };
+use crate::protocol::newer::share_acknowledge::{
+    AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest,
+};
+use crate::protocol::newer::share_fetch::ShareFetchRequest;
 use crate::protocol::newer::share_state::{
     ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
 };
@@ -144,6 +148,19 @@ pub(super) fn offset_commit() -> OffsetCommitRequest {
     OffsetCommitRequest::default()
         .with_group_id(group())
         .with_topics(vec![committed])
+}
+
+/// Opens a share session with partition 0 of `t`, and asks for no records.
+pub(super) fn share_fetch(member: &str) -> ShareFetchRequest {
+    ShareFetchRequest {
+        group_id: Some("g".into()),
+        member_id: Some(member.into()),
+        topics: vec![AcknowledgeTopic {
+            topic_id: id_of_t(),
+            partitions: vec![AcknowledgePartition::default()],
+        }],
+        ..Default::default()
+    }
 }
 
 fn describe_acls() -> DescribeAclsRequest {
@@ -389,6 +406,12 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
         ConsumerGroupDescribeRequest: ConsumerGroupDescribeRequest::default()
             .with_group_ids(vec![group()]);
             ["DESCRIBE group g"] => [GroupAuthorizationFailed];
+        ShareFetchRequest: share_fetch("fetcher");
+            ["READ group g", "READ topic t"] => [GroupAuthorizationFailed];
+        ShareAcknowledgeRequest: ShareAcknowledgeRequest {
+                group_id: Some("g".into()), member_id: Some("acknowledger".into()),
+                share_session_epoch: -1, is_renew_ack: false, topics: share_fetch("").topics };
+            ["READ group g", "READ topic t"] => [GroupAuthorizationFailed];
         ListConfigResourcesRequest: ListConfigResourcesRequest::default();
             ["DESCRIBE_CONFIGS cluster"] => [ClusterAuthorizationFailed];
         DescribeTopicPartitionsRequest: DescribeTopicPartitionsRequest::default()

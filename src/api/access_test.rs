@@ -11,7 +11,8 @@ use kafka_protocol::protocol::Request;
 use tokio::sync::watch;
 
 use super::access_cases_test::{
-    Case, cases, decode_response, further_cases, id_of_t, offset_commit, request_frame, text, topic,
+    Case, cases, decode_response, further_cases, id_of_t, offset_commit, request_frame,
+    share_fetch, text, topic,
 };
 use super::context::{BrokerServices, NodeServices};
 use super::controller::{ActiveController, ControllerServices};
@@ -29,7 +30,7 @@ use crate::coordinator::dead_letters::DeadLetterWriter;
 use crate::coordinator::testkit::{NODE_ID, TestGroupNode, new_topic_records, topic_id};
 use crate::coordinator::txn::requests::InitProducer;
 use crate::machine::{Now, driver};
-use crate::metadata::image::features::GROUP_VERSION;
+use crate::metadata::image::features::{GROUP_VERSION, SHARE_VERSION};
 use crate::metadata::image::quotas::quota_record;
 use crate::metadata::record::tests::decode_hex;
 use crate::metadata::record::{DelegationTokenRecord, FeatureLevelRecord, Record};
@@ -42,12 +43,14 @@ use crate::protocol::chunk::Chunk;
 use crate::protocol::error::ErrorCode::{
     self, DelegationTokenAuthorizationFailed, TopicAuthorizationFailed,
 };
+use crate::protocol::newer::share_acknowledge::{AcknowledgementBatch, ShareAcknowledgeRequest};
 use crate::quorum::{self, PublishedImage, Quorum};
 use crate::security::acl::{Acl, AclIndex, CLUSTER_NAME, Operation};
 use crate::security::authorizer::Authorizer;
 use crate::security::principal::Principal;
 use crate::security::quota::clients::ClientRates;
 use crate::security::session::{ListenerKind, ReadPause, Session};
+use crate::share::testkit::new_share_manager;
 
 /// The APIs whose handlers ask for no permission in Kafka either, with the reason.
 const ASK_NOTHING: &[(&str, &str)] = &[
@@ -106,6 +109,10 @@ impl TestBroker {
         broker.set_acls(EVERYTHING, &[]);
         let committed = broker.send(&offset_commit()).await;
         assert_eq!(committed.topics[0].partitions[0].error_code, 0);
+        assert_eq!(
+            broker.send(&share_fetch("acknowledger")).await.error_code,
+            0
+        );
         broker.set_acls(allowed, &[]);
         broker
     }
@@ -124,6 +131,10 @@ impl TestBroker {
             name: GROUP_VERSION.into(),
             feature_level: 1,
         };
+        let share_level = FeatureLevelRecord {
+            name: SHARE_VERSION.into(),
+            feature_level: 1,
+        };
         let token = DelegationTokenRecord {
             owner: "User:bob".into(),
             requester: "User:eve".into(),
@@ -131,6 +142,7 @@ impl TestBroker {
             ..Default::default()
         };
         let mut records = vec![level.into(), token.into()];
+        records.push(share_level.into());
         records.extend(quotas);
         records.extend(new_topic_records("t", id_of_t(), 1));
         records.extend(new_topic_records("u", topic_id(2), 1));
@@ -208,6 +220,7 @@ impl TestBroker {
             transactions,
             persister: node.new_persister(),
             dead_letters: Arc::new(dead_letters),
+            shares: new_share_manager(&node),
             producer_ids: Default::default(),
             fetch_sessions: FetchSessionCache::new(10),
             reachability: Default::default(),
@@ -386,6 +399,32 @@ async fn every_api_is_denied_without_its_permissions_and_served_with_exactly_the
             assert!(!is_denied(&response), "{name} with {allowed:?}: {response}");
         }
     }
+}
+
+#[tokio::test]
+async fn an_acknowledgement_needs_the_permission_to_read_its_topic() {
+    let broker = TestBroker::new(&["READ group g", "DESCRIBE topic t"]).await;
+    let mut request = share_fetch("acknowledger");
+    let batches = &mut request.topics[0].partitions[0].acknowledgement_batches;
+    batches.push(AcknowledgementBatch {
+        acknowledge_types: vec![1],
+        ..Default::default()
+    });
+    let acknowledge = ShareAcknowledgeRequest {
+        group_id: request.group_id.clone(),
+        member_id: request.member_id.clone(),
+        share_session_epoch: 1,
+        is_renew_ack: false,
+        topics: request.topics.clone(),
+    };
+    let refused = &broker.send(&acknowledge).await.responses[0].partitions[0];
+    assert_eq!(refused.error_code, TopicAuthorizationFailed.code());
+    request.share_session_epoch = 2;
+    let refused = &broker.send(&request).await.responses[0].partitions[0];
+    assert_eq!(
+        refused.acknowledge_error_code,
+        TopicAuthorizationFailed.code()
+    );
 }
 
 /// The image of a restarted controller is that of its snapshot until a leader has sent the rest.

@@ -33,6 +33,7 @@ use crate::security::authorizer::Authorizer;
 use crate::security::quota::clients::ClientRates;
 use crate::security::session::Session;
 use crate::security::tls::TlsListeners;
+use crate::share::ShareManager;
 
 use super::errors::partition_error;
 use super::state::advertised::AdvertisedAddresses;
@@ -93,6 +94,7 @@ pub(crate) struct BrokerServices {
     pub(crate) transactions: Arc<TxnCoordinator>,
     pub(crate) persister: Arc<Persister>,
     pub(crate) dead_letters: Arc<DeadLetterWriter>,
+    pub(crate) shares: Arc<ShareManager>,
     pub(crate) producer_ids: ProducerIdPool,
     pub(crate) fetch_sessions: FetchSessionCache,
     pub(crate) reachability: Arc<ReachabilityHints>,

@@ -3,7 +3,9 @@
 use kafka_protocol::messages;
 
 use crate::protocol::fetch::FetchResponseFrame;
+use crate::protocol::newer::share_acknowledge::ShareAcknowledgeResponse;
 use crate::protocol::produce::ProduceResponseFrame;
+use crate::protocol::share_fetch_frame::ShareFetchFrame;
 use crate::protocol::simple_fetch::SimpleFetchResponse;
 use crate::protocol::voter::VoterMessageResponse;
 
@@ -125,6 +127,22 @@ impl ResponseErrors for ProduceResponseFrame {
 impl ResponseErrors for FetchResponseFrame {
     fn visit_errors(&self, visit: &mut dyn FnMut(i16)) {
         self.response.visit_errors(visit);
+    }
+}
+
+impl ResponseErrors for ShareFetchFrame {
+    fn visit_errors(&self, visit: &mut dyn FnMut(i16)) {
+        let response = &self.response;
+        visit_path!(visit, response, error_code);
+        visit_path!(visit, response, responses partitions error_code);
+        visit_path!(visit, response, responses partitions acknowledge_error_code);
+    }
+}
+
+impl ResponseErrors for ShareAcknowledgeResponse {
+    fn visit_errors(&self, visit: &mut dyn FnMut(i16)) {
+        visit_path!(visit, self, error_code);
+        visit_path!(visit, self, responses partitions error_code);
     }
 }
 

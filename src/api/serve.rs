@@ -26,6 +26,7 @@ use crate::protocol::frame::SIZE_LEN;
 use crate::protocol::header;
 use crate::protocol::produce::ProduceResponseFrame;
 use crate::protocol::request;
+use crate::protocol::share_fetch_frame::ShareFetchFrame;
 use crate::protocol::simple_fetch::SimpleFetchResponse;
 
 /// The execution of a request.
@@ -86,6 +87,12 @@ impl<T: Encodable + HeaderVersion + Send + 'static> EncodeResponse for T {
 }
 
 impl EncodeResponse for FetchResponseFrame {
+    fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
+        self.encode(correlation_id, version)
+    }
+}
+
+impl EncodeResponse for ShareFetchFrame {
     fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
         self.encode(correlation_id, version)
     }

@@ -43,6 +43,8 @@ use crate::coordinator::share_state::{
     DeleteState, InitializeState, ReadState, ReadSummary, WriteState,
 };
 use crate::protocol::error::Refusal;
+use crate::protocol::newer::share_acknowledge::ShareAcknowledgeRequest;
+use crate::protocol::newer::share_fetch::ShareFetchRequest;
 use crate::protocol::newer::share_state::{
     ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
 };
@@ -232,6 +234,8 @@ apis! {
     AssignReplicasToDirsRequest         73 [0..=0]                 Controller; cluster::replica_changes::assign_to_dirs;
     ListConfigResourcesRequest          74 [0..=1]                 Broker; admin::configs::list_resources;
     DescribeTopicPartitionsRequest      75 [0..=0]                 Broker; cluster::metadata::describe_topic_partitions;
+    ShareFetchRequest                   78 [1..=2]                 Broker; data::share::fetch::share_fetch;
+    ShareAcknowledgeRequest             79 [1..=2]                 Broker; data::share::acknowledge::share_acknowledge;
     AddRaftVoterRequest                 80 [0..=0]                 Forwarded; cluster::voters::add_voter;
     RemoveRaftVoterRequest              81 [0..=0]                 Forwarded; cluster::voters::remove_voter;
     InitializeShareGroupStateRequest    83 [0..=0]                 Broker; groups::share_state::serve::<InitializeState>;

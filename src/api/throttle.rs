@@ -35,7 +35,9 @@ use tracing::debug;
 use super::summary::RequestSummary;
 use crate::os::clock;
 use crate::protocol::fetch::FetchResponseFrame;
+use crate::protocol::newer::share_acknowledge::ShareAcknowledgeResponse;
 use crate::protocol::produce::ProduceResponseFrame;
+use crate::protocol::share_fetch_frame::ShareFetchFrame;
 use crate::protocol::simple_fetch::SimpleFetchResponse;
 use crate::protocol::voter::VoterMessageResponse;
 use crate::security::quota::clients::{ClientQuotas, THROTTLING_MAX};
@@ -82,7 +84,7 @@ with_throttle_time! {
     ListGroupsResponse ListOffsetsResponse ListPartitionReassignmentsResponse MetadataResponse
     OffsetCommitResponse OffsetDeleteResponse OffsetFetchResponse OffsetForLeaderEpochResponse
     SyncGroupResponse UnregisterBrokerResponse UpdateFeaturesResponse
-    AddRaftVoterResponse RemoveRaftVoterResponse
+    AddRaftVoterResponse RemoveRaftVoterResponse ShareAcknowledgeResponse
     AllocateProducerIdsResponse AlterPartitionResponse AssignReplicasToDirsResponse
     BrokerHeartbeatResponse BrokerRegistrationResponse ControllerRegistrationResponse
     FetchResponse FetchSnapshotResponse AddPartitionsToTxnResponse AddOffsetsToTxnResponse
@@ -104,6 +106,12 @@ impl ThrottledResponse for ProduceResponseFrame {
 }
 
 impl ThrottledResponse for FetchResponseFrame {
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.response.throttle_time_ms)
+    }
+}
+
+impl ThrottledResponse for ShareFetchFrame {
     fn throttle_time_ms(&mut self) -> Option<&mut i32> {
         Some(&mut self.response.throttle_time_ms)
     }

@@ -6,6 +6,7 @@
 //! - `text`: decodes strings that are not valid UTF-8.
 //! - `chunk`: the parts of a response, in memory or in a file.
 //! - `fetch`: Fetch responses that send records directly from log files.
+//! - `share_fetch_frame`: ShareFetch responses that do the same.
 //! - `produce`: Produce responses.
 //! - `simple_produce`: Produce requests with one batch, read in place.
 //! - `simple_fetch`: Fetch requests for one partition, read in place, and their responses.
@@ -39,6 +40,7 @@ pub(crate) mod process_check;
 pub(crate) mod produce;
 pub(crate) mod records;
 pub(crate) mod request;
+pub(crate) mod share_fetch_frame;
 pub(crate) mod simple_fetch;
 pub(crate) mod simple_fields;
 pub(crate) mod simple_produce;

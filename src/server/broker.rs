@@ -28,6 +28,7 @@ use crate::log::dirs::LogDirs;
 use crate::os::clock;
 use crate::os::tasks::{self, Tasks};
 use crate::replica::manager::ReplicaManager;
+use crate::share::ShareManager;
 
 /// How long a broker keeps responding after its leaderships have moved. The responses name the new
 /// leaders, which clients reach sooner than after a closed connection.
@@ -105,6 +106,13 @@ impl Broker {
             (&brokers, route.channel()),
             newest_image.clone(),
         ));
+        let shares = ShareManager::new(
+            node.options.clone(),
+            newest_image.clone(),
+            persister.clone(),
+            dead_letters.clone(),
+            node.tasks.clone(),
+        );
         let groups = new_group_coordinator(node, &replicas);
         let transactions = Arc::new(TxnCoordinator::new(
             config,
@@ -119,6 +127,7 @@ impl Broker {
             groups: groups.clone(),
             transactions: transactions.clone(),
             share_states: share_states.clone(),
+            shares: shares.clone(),
         };
         let (publisher, updates) = Publisher::start(node, Some(parts)).await;
         let mut lifecycle = Lifecycle::start(node, channel, epoch);
@@ -174,6 +183,7 @@ impl Broker {
             transactions,
             persister,
             dead_letters,
+            shares,
             producer_ids: Default::default(),
             reachability: Default::default(),
             creation_failures: Default::default(),

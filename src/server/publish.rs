@@ -31,6 +31,7 @@ use crate::quorum::{ImageUpdate, ImageUpdates, PublishedImage, spans_rebuild};
 use crate::replica::manager::ReplicaManager;
 use crate::security::config_providers;
 use crate::security::tls::TlsListeners;
+use crate::share::ShareManager;
 
 /// Passes metadata images to the parts of this node.
 pub(super) struct Publisher {
@@ -47,6 +48,7 @@ pub(super) struct BrokerParts {
     pub(super) groups: Arc<GroupCoordinator>,
     pub(super) transactions: Arc<TxnCoordinator>,
     pub(super) share_states: Arc<ShareCoordinator>,
+    pub(super) shares: Arc<ShareManager>,
 }
 
 impl Publisher {
@@ -130,6 +132,7 @@ impl Publisher {
             && let Some(changes) = broker.apply_to_partitions(image, changes).await
         {
             broker.share_states.apply_metadata_change(image, &changes);
+            broker.shares.apply_metadata_change(&changes);
             broker.groups.apply_metadata_change(image, &changes);
             broker.transactions.apply_metadata_change(image, &changes);
         }
@@ -151,7 +154,11 @@ impl Publisher {
             .await;
         broker.share_states.remove_topics(&removals.removed_topics);
         broker.transactions.remove_topics(&removals.removed_topics);
-        broker.apply_to_partitions(&image, removals).await;
+        if let Some(removals) = broker.apply_to_partitions(&image, removals).await {
+            broker
+                .shares
+                .remove_topics(removals.removed_topics.into_keys());
+        }
     }
 
     /// Applies the options that were set at run time for this node and for all brokers. Listeners

@@ -33,6 +33,7 @@ impl Node {
                 groups: parts.groups.clone(),
                 transactions: parts.new_txn_coordinator(),
                 share_states: parts.new_share_coordinator(),
+                shares: crate::share::testkit::new_share_manager(&parts),
             }),
             handler_metadata: handlers,
         };

@@ -6,6 +6,7 @@
 //! - `fetch`: Fetch, for consumers and followers.
 //! - `simple_fetch`: its case of one partition that has records.
 //! - `simple_requests`: finds the partition for both simple cases.
+//! - `share`: ShareFetch and ShareAcknowledge.
 //! - `list_offsets`: ListOffsets and OffsetForLeaderEpoch.
 //! - `traffic`: counts writes and reads for metrics.
 
@@ -13,6 +14,7 @@ pub(super) mod fetch;
 pub(super) mod list_offsets;
 pub(super) mod produce;
 mod produce_outcomes;
+pub(super) mod share;
 pub(super) mod simple_fetch;
 pub(super) mod simple_produce;
 mod simple_requests;

@@ -36,6 +36,7 @@ pub(in crate::api) trait AnyRequest: Send + Sync {
     fn expects_response(&self) -> bool;
     fn is_replication(&self) -> bool;
     fn as_fetch(&self) -> Option<&FetchRequest>;
+    fn hold_back_records(&mut self);
     /// Executes the parts that `failure` does not hit.
     fn execute(
         self: Box<Self>,
@@ -92,6 +93,10 @@ impl<R: Injectable<Response: Response>> AnyRequest for Decoded<R> {
 
     fn as_fetch(&self) -> Option<&FetchRequest> {
         (&self.request as &dyn Any).downcast_ref()
+    }
+
+    fn hold_back_records(&mut self) {
+        self.request.hold_back_records();
     }
 
     fn execute(

@@ -31,6 +31,9 @@ pub(in crate::api) trait Injectable:
     fn inject(self, ctx: &RequestContext, failure: &Failure) -> Injection<Self> {
         Injection::Whole(self.refuse(ctx.version, &failure.refusal()))
     }
+
+    /// Keeps a throttled request from acquiring records.
+    fn hold_back_records(&mut self) {}
 }
 
 pub(in crate::api) type Keep<'a> = &'a mut dyn FnMut(Part) -> bool;

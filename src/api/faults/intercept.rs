@@ -79,11 +79,14 @@ struct Interception {
 
 impl Interception {
     /// An error is the reason to close the connection.
-    async fn run(mut self, request: Box<dyn AnyRequest>) -> Result<Reply<AnyResponse>, String> {
+    async fn run(mut self, mut request: Box<dyn AnyRequest>) -> Result<Reply<AnyResponse>, String> {
         let (ctx, parts) = (&self.ctx, &self.outline.parts);
         let can_fail = |code| request.can_fail(ctx, parts, code);
         self.hit = (self.entry).take_hit(&self.outline, &mut self.seen, &can_fail);
         self.begin_effects().await?;
+        if self.effects().throttle_ms > 0 {
+            request.hold_back_records();
+        }
         let expects_response = request.expects_response();
         let is_incremental_fetch = request.as_fetch().map(fetch::is_incremental);
         let failure = self.failure();

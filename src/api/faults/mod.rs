@@ -9,7 +9,7 @@
 //! - `intercept`: executes a request under the rules.
 //! - `any_api`: requests and responses behind one type each.
 //! - `injection`: how an error enters a response.
-//! - `apis`, `fetch`, `metadata`, `offsets`: the place of an error in each API.
+//! - `apis`, `fetch`, `metadata`, `offsets`, `share`: the place of an error in each API.
 
 mod any_api;
 mod apis;
@@ -22,6 +22,7 @@ mod metadata;
 mod offsets;
 pub(crate) mod rule;
 pub(crate) mod selection;
+mod share;
 pub(crate) mod table;
 
 pub(super) use self::any_api::{ClientApi, decode};

@@ -16,6 +16,7 @@
 //! - `groups`: groups.
 //! - `lag`: how far they are behind.
 //! - `share_state`: the share coordinator and dead letters.
+//! - `share_partitions`: share sessions, and the records in flight.
 //! - `storage`: directories and compaction.
 //! - `quorum`: the quorum and the controller.
 //! - `process`: the program and its process.
@@ -33,6 +34,7 @@ mod recent;
 mod replicas;
 mod requests;
 mod scraper;
+mod share_partitions;
 mod share_state;
 mod storage;
 mod table;

@@ -14,7 +14,7 @@ use super::groups::GroupMetrics;
 use super::recent::Readings;
 use super::replicas::{self, ReplicaMetrics};
 use super::table::Metric;
-use super::{process, quorum, requests, share_state, storage};
+use super::{process, quorum, requests, share_partitions, share_state, storage};
 use crate::client::HostAndPort;
 use crate::http::view::NodeView;
 use crate::metadata::image::MetadataImage;
@@ -77,6 +77,7 @@ impl History {
             out.add(Metric::TransactionalIds, &[&state.into()], count);
         }
         share_state::collect(out, broker);
+        share_partitions::collect(out, &broker.shares, caps);
     }
 
     fn collect(&mut self, out: &mut Exposition, node: &NodeView, now: Instant) {

@@ -180,6 +180,35 @@ metrics! {
         /// High watermark minus last stable offset: the records that read_committed holds back.
         LastStableOffsetLag: Gauge "kafka_cluster_partition_laststableoffsetlag" [topic, partition];
     }
+    "Share partitions" {
+        /// Open share sessions.
+        ShareSessions: Gauge "kafka_server_sharesessioncache_sharesessionscount";
+        /// Sum of the numbers of their partitions.
+        ShareSessionPartitions: Gauge "kafka_server_sharesessioncache_sharepartitionscount";
+        /// Share sessions that have ended with their connection instead of a final request.
+        ShareSessionEvictions: Counter "kafka_server_sharesessioncache_sharesessionevictions_total";
+        /// Share partitions that this leader has loaded.
+        LoadedSharePartitions: Gauge "barnabas_share_partitions";
+        /// Time from the first fetch of a share partition until it is loaded.
+        SharePartitionLoads: Histogram "barnabas_share_partition_load_duration_seconds";
+        /// Reads of share groups: one for each partition that a ShareFetch request reads.
+        ShareFetches: Counter "kafka_server_brokertopicmetrics_totalsharefetchrequests_total" [topic];
+        /// Such reads that failed.
+        FailedShareFetches: Counter "kafka_server_brokertopicmetrics_failedsharefetchrequests_total" [topic];
+        /// Acknowledgements: one for each loaded share partition for which a request has some.
+        ShareAcknowledgements: Counter "kafka_server_brokertopicmetrics_totalshareacknowledgementrequests_total" [topic];
+        /// Such acknowledgements that were refused or could not be stored.
+        FailedShareAcknowledgements: Counter "kafka_server_brokertopicmetrics_failedshareacknowledgementrequests_total" [topic];
+        /// Records in confirmed acknowledgements: Gap, Accept, Release, Reject or Renew.
+        AcknowledgedRecords: Counter "kafka_server_sharegroupmetrics_recordacknowledgements_total" [ackType];
+        /// Offsets from the start offset to the last acquired one. No new records are delivered while
+        /// the value is at share.partition.max.record.locks.
+        InFlightRecords: Gauge "kafka_server_sharepartitionmetrics_inflightmessagecount" [group, topic, partition];
+        /// Ranges in which the states of these offsets are kept.
+        InFlightRanges: Gauge "kafka_server_sharepartitionmetrics_inflightbatchcount" [group, topic, partition];
+        /// Records whose lock has run out since the share partition was loaded.
+        ExpiredLocks: Counter "kafka_server_sharepartitionmetrics_acquisitionlocktimeout_total" [group, topic, partition];
+    }
     "Share state" {
         /// Writes of the state of share partitions at this coordinator.
         ShareStateWrites: Counter "kafka_server_share_coordinator_metrics_write_total";
@@ -368,8 +397,8 @@ metrics! {
         DiskReadBytes: Gauge "kafka_server_kafkaserver_linux_disk_read_bytes";
         /// Bytes written to disks. The value only grows.
         DiskWriteBytes: Gauge "kafka_server_kafkaserver_linux_disk_write_bytes";
-        /// Topics, partitions, groups, group_topics, group_partitions, clients or client_instances
-        /// that have no series because of a cap.
+        /// Topics, partitions, groups, group_topics, group_partitions, share_topics,
+        /// share_partitions, clients or client_instances that have no series because of a cap.
         Omitted: Gauge "barnabas_metrics_omitted" [kind];
     }
 }

@@ -6,6 +6,7 @@ use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
 use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::quotas::alteration;
+use protocol_tests::share::{call_acknowledge, call_fetch};
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
 use protocol_tests::wire::{
     Connection, api_versions, create_topics, fetch, group_id, list_offsets, metadata, produce,
@@ -42,6 +43,7 @@ fn every_listed_api_version_gets_a_valid_response() {
     add_cluster_requests(&mut requests);
     add_classic_group_requests(&mut requests);
     add_consumer_group_requests(&mut requests);
+    add_share_session_requests(&mut requests);
     add_offset_requests(&mut requests);
     let producer = TransactionalProducer::init(&mut client, "writer", TransactionVersion::V1);
     add_transaction_requests(&mut requests, producer.id);
@@ -67,6 +69,19 @@ fn every_listed_api_version_gets_a_valid_response() {
         "missing in ApiVersions: {:?}",
         requests.keys()
     );
+}
+
+fn add_share_session_requests(requests: &mut RequestsByApi) {
+    let fetch = |client: &mut Connection, version| {
+        let flags = (version == 2).then_some([false; 2]);
+        call_fetch(client, &ShareFetchRequest::default(), flags).unwrap();
+    };
+    requests.insert(ShareFetchRequest::KEY, (1, Box::new(fetch)));
+    let acknowledge = |client: &mut Connection, version| {
+        let renews = (version == 2).then_some(false);
+        call_acknowledge(client, &ShareAcknowledgeRequest::default(), renews).unwrap();
+    };
+    requests.insert(ShareAcknowledgeRequest::KEY, (1, Box::new(acknowledge)));
 }
 
 fn add_data_requests(requests: &mut RequestsByApi, topic_id: uuid::Uuid) {

@@ -1,0 +1,185 @@
+//! The task of a loaded share partition. It reads the stored state, awaits writes, ends locks and
+//! writes dead letters, and sleeps while none of these is due.
+
+use std::convert::Infallible;
+use std::future::pending;
+use std::task::Waker;
+use std::time::Instant;
+
+use super::failure::{self, Failure};
+use super::loaded::{Job, LoadedPartition, RETRY_BACKOFF, RETRY_DELAY_MAX};
+use crate::coordinator::share_settings::OffsetReset;
+use crate::coordinator::share_state::requests::NO_START_OFFSET;
+use crate::coordinator::share_state::{ReadState, StoredState, WriteState};
+use crate::os::clock;
+use crate::protocol::error::Refusal;
+use crate::replica::fault::PartitionFault;
+
+const NOT_LOADED: &str = "the state of a share group cannot be loaded";
+
+/// Runs until the share partition has ended.
+pub(super) async fn run(partition: &LoadedPartition) {
+    let waker = Waker::from(partition.queue.clone());
+    let _registration = partition.replica.waiters().register_waker(waker);
+    tokio::select! {
+        biased;
+        () = partition.replica.wait_for_end_of_epoch(partition.leader_epoch) => {
+            partition.end(&partition.check_leader().err().unwrap_or(Failure::NOT_LEADER));
+        }
+        () = load_and_serve(partition) => {}
+    }
+}
+
+async fn load_and_serve(partition: &LoadedPartition) {
+    loop {
+        let began = clock::stopwatch_nanos();
+        match load(partition).await {
+            Ok(stored) => partition.serve(&stored),
+            Err(failure) => return partition.end(&failure),
+        }
+        let nanos = clock::stopwatch_nanos() - began;
+        partition.services.counters.load_times.lock().record(nanos);
+        tokio::select! {
+            biased;
+            never = expire_locks(partition) => match never {},
+            is_outdated = store_changes(partition) => if !is_outdated {
+                return;
+            },
+            never = write_dead_letters(partition) => match never {},
+        }
+    }
+}
+
+/// Returns the stored state. Fetches wait while the coordinator is away, because Java's consumer
+/// throws an exception for that error.
+async fn load(partition: &LoadedPartition) -> Result<StoredState, Failure> {
+    // Records that arrive during the load are not before `latest`.
+    let (latest, mut backoff) = (partition.replica.high_watermark(), RETRY_BACKOFF);
+    loop {
+        let loaded = match read_state(partition).await {
+            Ok(stored) if stored.start_offset == NO_START_OFFSET => {
+                let start_offset = first_offset(partition, latest).await;
+                store_start(partition, start_offset.map_err(Failure::Partition)?, stored).await
+            }
+            decided => decided,
+        };
+        let refusal = match loaded {
+            Ok(stored) => return Ok(stored),
+            Err(refusal) => refusal,
+        };
+        if backoff.failures() == 0 {
+            partition.warn(&refusal, NOT_LOADED);
+        }
+        if !failure::is_unavailable(refusal.code) || matches!(partition.next_job(), Job::End) {
+            return Err(Failure::of_coordinator(refusal));
+        }
+        clock::sleep(backoff.next_delay(RETRY_DELAY_MAX)).await;
+    }
+}
+
+async fn read_state(partition: &LoadedPartition) -> Result<StoredState, Refusal> {
+    let request = ReadState {
+        key: partition.key.clone(),
+        leader_epoch: partition.leader_epoch,
+    };
+    partition.services.persister.read(request).await
+}
+
+/// The offset at which `share.auto.offset.reset` lets a group begin.
+async fn first_offset(partition: &LoadedPartition, latest: i64) -> Result<i64, PartitionFault> {
+    let (replica, settings) = (&partition.replica, partition.settings());
+    let reader = replica.reader().clone();
+    let age = match settings.offset_reset {
+        OffsetReset::Latest => return Ok(latest),
+        OffsetReset::Earliest => return Ok(reader.log_start_offset()),
+        OffsetReset::ByDuration(age) => i64::try_from(age.as_millis()).unwrap_or(i64::MAX),
+    };
+    let timestamp = clock::wall_ms().saturating_sub(age).max(0);
+    let found = replica.run_blocking_read(move || reader.offset_by_time(timestamp, latest));
+    Ok(found.await?.map_or(latest, |it| it.offset))
+}
+
+/// Stores the first start offset. Kafka leaves that to the first acknowledgement, so a group at
+/// `latest` misses the records between two of its consumers.
+async fn store_start(
+    partition: &LoadedPartition,
+    start_offset: i64,
+    stored: StoredState,
+) -> Result<StoredState, Refusal> {
+    let write = WriteState {
+        key: partition.key.clone(),
+        state_epoch: stored.state_epoch,
+        leader_epoch: partition.leader_epoch,
+        start_offset,
+        delivery_complete_count: 0,
+        batches: Vec::new(),
+    };
+    partition.services.persister.write(write).await?;
+    Ok(StoredState {
+        start_offset,
+        ..stored
+    })
+}
+
+/// Returns true if the stored state was replaced, and false if the share partition has ended.
+async fn store_changes(partition: &LoadedPartition) -> bool {
+    loop {
+        match partition.next_job() {
+            Job::Write(write) => partition.finish_write(write.start_offset, write.outcome.await),
+            Job::Check => {
+                if partition.finish_check(&read_state(partition).await) {
+                    return true;
+                }
+            }
+            Job::Wait(until) => tokio::select! {
+                biased;
+                () = partition.job_ready.notified() => {}
+                () = sleep_until(until) => {}
+            },
+            Job::End => return false,
+        }
+        // A coordinator on this node responds without waiting.
+        tokio::task::coop::consume_budget().await;
+    }
+}
+
+async fn expire_locks(partition: &LoadedPartition) -> Infallible {
+    loop {
+        let next = partition.expire_locks();
+        tokio::select! {
+            biased;
+            () = partition.timer_moved.notified() => {}
+            () = sleep_until(next) => {}
+        }
+    }
+}
+
+/// Records stay in the state `archiving` until their dead letters are written. Kafka archives them
+/// after a failure too.
+async fn write_dead_letters(partition: &LoadedPartition) -> Infallible {
+    let mut backoff = RETRY_BACKOFF;
+    loop {
+        let due = partition.read(|state| Vec::from_iter(state.dead_ranges()));
+        let Some(ranges) = due.ok().flatten().filter(|it| !it.is_empty()) else {
+            partition.dead_letters_due.notified().await;
+            continue;
+        };
+        let written = (partition.services.dead_letters).write(&partition.key, &ranges);
+        let first_missing = written.await.err().map(|it| it.first_missing);
+        let _ = partition.change(|it| it.archive_dead(&ranges, first_missing.unwrap_or(i64::MAX)));
+        if first_missing.is_none() {
+            backoff = RETRY_BACKOFF;
+            continue;
+        }
+        // The group may be deleted meanwhile, and only these records keep the share partition loaded.
+        partition.request_check();
+        clock::sleep(backoff.next_delay(RETRY_DELAY_MAX)).await;
+    }
+}
+
+async fn sleep_until(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => clock::sleep_until(deadline).await,
+        None => pending().await,
+    }
+}

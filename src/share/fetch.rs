@@ -1,0 +1,252 @@
+//! Acquires records from the share partitions of one request, and waits if there are too few
+//! (DelayedShareFetch).
+//!
+//! No lock is held while the log is read. The share partition decides afterwards which of the
+//! batches still have available records, and the response gets a slice of the file with these.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Instant;
+
+use tokio::sync::Notify;
+
+use super::failure::Failure;
+use super::loaded::LoadedPartition;
+use super::partition::{Demand, SharePartition, Wanted};
+use super::queue::Place;
+use super::session::ShareSession;
+use super::stats::Operation;
+use crate::log::batch_list::{BatchList, BatchRange};
+use crate::os::clock;
+use crate::os::tasks::Tasks;
+use crate::protocol::chunk::FileSlice;
+use crate::protocol::newer::share_fetch::AcquiredRecords;
+use crate::replica::partition::Partition;
+use crate::replica::traffic::Traffic;
+
+/// A request for records.
+pub(crate) struct ShareFetch<'a> {
+    pub(crate) session: &'a ShareSession,
+    pub(crate) demand: Demand,
+    pub(crate) min_bytes: u64,
+    /// Only the first batch of a response may exceed this.
+    pub(crate) max_bytes: u64,
+    pub(crate) deadline: Instant,
+    /// Decides whether the client may get this many bytes, before the first record is acquired.
+    pub(crate) admits: &'a mut (dyn FnMut(u64) -> bool + Send + Sync),
+    pub(crate) shutdown: &'a Tasks,
+}
+
+/// Whole batches, and the offsets in them that the member holds.
+pub(crate) struct Delivery {
+    pub(crate) records: FileSlice,
+    pub(crate) acquired: Vec<AcquiredRecords>,
+}
+
+/// What a request gets from one share partition.
+pub(crate) type Outcome = Result<Option<Delivery>, Failure>;
+
+/// The result of one look at all share partitions.
+struct Attempt {
+    outcomes: Vec<Outcome>,
+    bytes: u64,
+    is_final: bool,
+}
+
+impl ShareFetch<'_> {
+    /// Returns one outcome for each share partition. The earlier ones get the records first.
+    pub(crate) async fn run(mut self, partitions: &[Arc<LoadedPartition>]) -> Vec<Outcome> {
+        let is_late = self.deadline <= clock::now();
+        let mut attempt = self.attempt(partitions, &[], is_late).await;
+        if !attempt.is_final {
+            attempt = self.wait(partitions).await;
+        }
+        for (partition, outcome) in partitions.iter().zip(&attempt.outcomes) {
+            partition.count(Operation::Fetch);
+            match outcome {
+                Ok(None) => {}
+                Ok(Some(it)) => {
+                    (partition.replica.traffic).add(Traffic::BytesOut, it.records.len as u64)
+                }
+                Err(_) => partition.count(Operation::FailedFetch),
+            }
+        }
+        attempt.outcomes
+    }
+
+    async fn wait(&mut self, partitions: &[Arc<LoadedPartition>]) -> Attempt {
+        let waker = Arc::new(Notify::new());
+        let join = |it: &Arc<LoadedPartition>| it.queue.join(&waker, self.min_bytes <= 1);
+        let places: Vec<_> = partitions.iter().map(join).collect();
+        let mut timeout = pin!(clock::sleep_until(self.deadline));
+        let mut is_late = false;
+        loop {
+            // The fetch is in the queues before this attempt, so that it misses no change.
+            let attempt = self.attempt(partitions, &places, is_late).await;
+            if attempt.is_final {
+                return attempt;
+            }
+            tokio::select! {
+                biased;
+                () = &mut timeout => is_late = true,
+                () = waker.notified() => {}
+                () = self.session.lifetime.stopped() => {}
+                () = self.shutdown.stopped() => {}
+            }
+        }
+    }
+
+    /// Acquires what is available. A request that `is_late` takes less than its minimum, and does
+    /// not wait for its turn.
+    async fn attempt(
+        &mut self,
+        partitions: &[Arc<LoadedPartition>],
+        places: &[Place],
+        is_late: bool,
+    ) -> Attempt {
+        let is_over = self.session.lifetime.is_stopping() || self.shutdown.is_stopping();
+        let mut attempt = Attempt {
+            outcomes: Vec::with_capacity(partitions.len()),
+            bytes: 0,
+            is_final: is_late || is_over,
+        };
+        let (mut ready, mut available_bytes) = (Vec::new(), 0);
+        for (at, partition) in partitions.iter().enumerate() {
+            let position = Position::of(partition, self.demand.max_records);
+            if let Ok(Some(position)) = &position {
+                attempt.is_final |= self.min_bytes == 0;
+                if position.has_records() && (is_late || partition.queue.is_turn_of(places.get(at)))
+                {
+                    ready.push(at);
+                    available_bytes += match self.min_bytes {
+                        0 | 1 => 1,
+                        _ => position.bytes(&partition.replica),
+                    };
+                }
+            }
+            attempt.is_final |= position.as_ref().is_err_and(Failure::is_about_leader);
+            attempt.outcomes.push(position.map(|_| None));
+        }
+        attempt.is_final |= attempt.outcomes.iter().all(Result::is_err);
+        if is_over || (available_bytes < self.min_bytes && !is_late) {
+            return attempt;
+        }
+        for (done, at) in ready.iter().enumerate() {
+            if self.demand.max_records <= 0 {
+                break;
+            }
+            let sharers = (ready.len() - done) as u64;
+            let outcome = self.acquire(&partitions[*at], sharers, &mut attempt).await;
+            attempt.is_final |= !matches!(outcome, Ok(None));
+            attempt.outcomes[*at] = outcome;
+        }
+        attempt
+    }
+
+    /// Acquires records of one share partition, which is one of `sharers` of the remaining bytes.
+    async fn acquire(
+        &mut self,
+        partition: &LoadedPartition,
+        sharers: u64,
+        attempt: &mut Attempt,
+    ) -> Outcome {
+        let bytes_left = self.max_bytes.saturating_sub(attempt.bytes);
+        let mut tried = None;
+        // A read may find only aborted records, or records that another request has just taken.
+        while let Some(position) = Position::of(partition, self.demand.max_records)? {
+            let offset = position.wanted.offset;
+            if !position.has_records() || tried.replace(offset) == Some(offset) {
+                break;
+            }
+            let Some(list) = position.read(partition, bytes_left / sharers).await? else {
+                continue;
+            };
+            if attempt.bytes > 0 && list.bytes() > bytes_left {
+                break;
+            }
+            if attempt.bytes == 0 && !(self.admits)(list.bytes()) {
+                (attempt.is_final, self.demand.max_records) = (true, 0);
+                break;
+            }
+            partition.check_leader()?;
+            let acquire = |it: &mut SharePartition| {
+                it.acquire(&self.demand, offset, &list.batches, clock::now())
+            };
+            let acquired = partition.change(acquire)?.unwrap_or_default();
+            if let (Some(first), Some(last)) = (acquired.first(), acquired.last()) {
+                let records = list.slice(first.first_offset..last.last_offset + 1);
+                let counts = acquired
+                    .iter()
+                    .map(|it| it.last_offset - it.first_offset + 1);
+                self.demand.max_records -= counts.sum::<i64>();
+                attempt.bytes += records.len as u64;
+                return Ok(Some(Delivery { records, acquired }));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// The place in the log at which a share partition continues.
+struct Position {
+    wanted: Wanted,
+    /// The offset up to which the group may read.
+    end_offset: i64,
+    is_read_committed: bool,
+}
+
+impl Position {
+    /// Returns `None` while the share partition is being loaded, or its window is full.
+    fn of(partition: &LoadedPartition, max_records: i64) -> Result<Option<Self>, Failure> {
+        let query =
+            |it: &SharePartition| Some((it.wanted(max_records)?, it.settings().is_read_committed));
+        let Some((wanted, is_read_committed)) = partition.read(query)?.flatten() else {
+            return Ok(None);
+        };
+        let end_offset = match is_read_committed {
+            true => partition.replica.offsets().last_stable_offset,
+            false => partition.replica.high_watermark(),
+        };
+        Ok(Some(Self {
+            wanted,
+            end_offset,
+            is_read_committed,
+        }))
+    }
+
+    fn has_records(&self) -> bool {
+        self.wanted.offset < self.end_offset
+    }
+
+    fn bytes(&self, replica: &Partition) -> u64 {
+        let reader = replica.reader();
+        match self.wanted.offset < reader.log_start_offset() {
+            // Only a read moves the share partition past deleted records.
+            true => u32::MAX.into(),
+            false => reader.bytes_between(self.wanted.offset, self.end_offset),
+        }
+    }
+
+    /// Lists the next batches. If they are deleted, the share partition skips them.
+    async fn read(
+        &self,
+        partition: &LoadedPartition,
+        max_bytes: u64,
+    ) -> Result<Option<BatchList>, Failure> {
+        let range = BatchRange {
+            offsets: self.wanted.offset..self.end_offset,
+            span: self.wanted.span,
+            max_bytes,
+            marks_aborted: self.is_read_committed,
+        };
+        let list = (partition.replica.list_batches(range).await).map_err(Failure::Partition)?;
+        let log_start = partition.replica.reader().log_start_offset();
+        if self.wanted.offset < log_start {
+            // The log of a follower may begin anew at any offset.
+            partition.check_leader()?;
+            partition.change(|state| state.skip_deleted(log_start))?;
+            return Ok(None);
+        }
+        Ok(list)
+    }
+}

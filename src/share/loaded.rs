@@ -1,0 +1,483 @@
+//! A share partition on its leader, from its load to the end of the leader epoch or of the group's
+//! last session.
+//!
+//! One write to the share coordinator is under way at a time, and the next one carries all changes
+//! made meanwhile. A request begins the write for its acknowledgements itself, so no other task is
+//! woken where the coordinator responds at once. `driver` does everything that has to wait.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use futures_util::FutureExt;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, oneshot};
+use tracing::{info, warn};
+
+use super::failure::{self, Failure};
+use super::partition::{Acknowledgements, NOT_CACHED, SharePartition, Tally};
+use super::queue::FetchQueue;
+use super::stats::{Operation, OperationCounts, PartitionSnapshot, ShareCounters};
+use crate::base::{Backoff, LeaderEpoch};
+use crate::coordinator::dead_letters::DeadLetterWriter;
+use crate::coordinator::share_settings::ShareSettings;
+use crate::coordinator::share_state::{PendingWrite, Persister, SharePartitionKey, StoredState};
+use crate::os::clock;
+use crate::os::log_limit::LogLimit;
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::replica::partition::Partition;
+
+/// The delays before a failed load, write or dead letter is tried again.
+pub(super) const RETRY_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(100));
+pub(super) const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
+
+/// What all share partitions of a broker use.
+pub(super) struct Services {
+    pub(super) persister: Arc<Persister>,
+    pub(super) dead_letters: Arc<DeadLetterWriter>,
+    pub(super) counters: ShareCounters,
+    pub(super) log_limit: LogLimit,
+}
+
+/// A share partition that this broker serves in one leader epoch.
+pub(crate) struct LoadedPartition {
+    pub(super) key: SharePartitionKey,
+    pub(crate) replica: Arc<Partition>,
+    pub(super) leader_epoch: LeaderEpoch,
+    pub(super) services: Arc<Services>,
+    topic_counts: Arc<OperationCounts>,
+    pub(super) queue: Arc<FetchQueue>,
+    /// Notified when [`Self::next_job`] may have a job.
+    pub(super) job_ready: Notify,
+    /// Notified when a lock ends before the time that [`Self::expire_locks`] has returned.
+    pub(super) timer_moved: Notify,
+    pub(super) dead_letters_due: Notify,
+    /// This lock is taken after that of the manager, and before that of the queue.
+    inner: Mutex<Inner>,
+}
+
+struct Inner {
+    phase: Phase,
+    settings: Arc<ShareSettings>,
+    /// Whether the group has a session on this broker.
+    is_used: bool,
+}
+
+/// Loading leads to serving, and serving back to loading if the stored state was replaced. Both can end.
+enum Phase {
+    Loading,
+    Serving(Box<Serving>),
+    Ended(Failure),
+}
+
+type Confirmation = oneshot::Sender<Result<(), Failure>>;
+
+struct Serving {
+    state: SharePartition,
+    /// The requests that wait for the next write, and for the one under way.
+    queued: Vec<Confirmation>,
+    writing: Vec<Confirmation>,
+    /// Whether a write or a check is under way.
+    is_busy: bool,
+    needs_check: bool,
+    /// A write that a request has begun, and that the driver must await.
+    handed_over: Option<Write>,
+    backoff: Backoff,
+    retry_at: Option<Instant>,
+    /// The time at which the driver looks at the locks.
+    timer: Option<Instant>,
+    expired: u64,
+}
+
+/// A write that is under way.
+pub(super) struct Write {
+    pub(super) outcome: PendingWrite,
+    pub(super) start_offset: i64,
+}
+
+/// What the driver does next.
+pub(super) enum Job {
+    Write(Write),
+    /// It reads the stored state, and passes it to [`LoadedPartition::finish_check`].
+    Check,
+    /// It waits for [`LoadedPartition::job_ready`], at most until this time.
+    Wait(Option<Instant>),
+    End,
+}
+
+/// Acknowledgements that are applied, but perhaps not stored yet.
+pub(crate) struct Unconfirmed {
+    partition: Arc<LoadedPartition>,
+    applied: Result<Tally, Failure>,
+    stored: Option<oneshot::Receiver<Result<(), Failure>>>,
+}
+
+impl Unconfirmed {
+    /// Waits until the share coordinator has the acknowledgements.
+    pub(crate) async fn confirmed(self) -> Result<(), Failure> {
+        let stored = match self.stored {
+            Some(stored) => stored.await.unwrap_or(Err(Failure::NOT_LEADER)),
+            None => Ok(()),
+        };
+        let (partition, applied) = (&self.partition, stored.and(self.applied));
+        partition.count(Operation::Acknowledgement);
+        let tally = applied.inspect_err(|_| partition.count(Operation::FailedAcknowledgement))?;
+        let counters = partition.services.counters.acknowledged.iter();
+        for (counter, records) in counters.zip(tally.records).filter(|it| it.1 > 0) {
+            counter.fetch_add(records, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+}
+
+impl LoadedPartition {
+    pub(super) fn new(
+        group: Arc<str>,
+        (replica, leader_epoch): (Arc<Partition>, LeaderEpoch),
+        settings: Arc<ShareSettings>,
+        (services, topic_counts): (Arc<Services>, Arc<OperationCounts>),
+    ) -> Self {
+        let log = replica.clone();
+        Self {
+            key: SharePartitionKey {
+                group,
+                topic_id: replica.topic_id,
+                partition: replica.name.partition,
+            },
+            replica,
+            leader_epoch,
+            services,
+            topic_counts,
+            queue: FetchQueue::new(move || log.high_watermark()),
+            job_ready: Notify::new(),
+            timer_moved: Notify::new(),
+            dead_letters_due: Notify::new(),
+            inner: Mutex::new(Inner {
+                phase: Phase::Loading,
+                settings,
+                is_used: true,
+            }),
+        }
+    }
+
+    /// Applies the acknowledgements of a member, and begins to store them.
+    pub(crate) fn acknowledge(
+        self: Arc<Self>,
+        member: &str,
+        acknowledgements: Acknowledgements<'_>,
+    ) -> Unconfirmed {
+        let (mut stored, mut write) = (None, None);
+        let applied = self.with_serving(|serving| {
+            let tally = (serving.state).acknowledge(member, acknowledgements, clock::now())?;
+            if tally.needs_write {
+                let (confirmation, receiver) = oneshot::channel();
+                serving.queued.push(confirmation);
+                stored = Some(receiver);
+                write =
+                    (!serving.is_busy && !serving.needs_check).then(|| self.begin_write(serving));
+            }
+            Ok(tally)
+        });
+        if let Some(mut write) = write {
+            match (&mut write.outcome).now_or_never() {
+                Some(outcome) => self.finish_write(write.start_offset, outcome),
+                None => drop(self.with_serving(|it| it.handed_over = Some(write))),
+            }
+        }
+        let not_loaded = || Err(Refusal::new(ErrorCode::InvalidRecordState, NOT_CACHED));
+        Unconfirmed {
+            applied: applied.and_then(|it| it.unwrap_or_else(not_loaded).map_err(Failure::Refused)),
+            partition: self,
+            stored,
+        }
+    }
+
+    /// Queries the state. Returns `None` while it is being loaded.
+    pub(super) fn read<T>(
+        &self,
+        query: impl FnOnce(&SharePartition) -> T,
+    ) -> Result<Option<T>, Failure> {
+        match &self.inner.lock().phase {
+            Phase::Loading => Ok(None),
+            Phase::Serving(serving) => Ok(Some(query(&serving.state))),
+            Phase::Ended(failure) => Err(failure.clone()),
+        }
+    }
+
+    /// Changes the state. Returns `None` while it is being loaded.
+    pub(super) fn change<T>(
+        &self,
+        change: impl FnOnce(&mut SharePartition) -> T,
+    ) -> Result<Option<T>, Failure> {
+        self.with_serving(|serving| change(&mut serving.state))
+    }
+
+    /// Changes the state, and wakes the fetch and the parts of the driver that this gives work.
+    fn with_serving<T>(
+        &self,
+        change: impl FnOnce(&mut Serving) -> T,
+    ) -> Result<Option<T>, Failure> {
+        let mut inner = self.inner.lock();
+        let is_used = inner.is_used;
+        let serving = match &mut inner.phase {
+            Phase::Loading => return Ok(None),
+            Phase::Serving(serving) => serving,
+            Phase::Ended(failure) => return Err(failure.clone()),
+        };
+        let changed = change(serving);
+        let state = &serving.state;
+        self.queue.offer(state.next_offset());
+        // The timer is left running after an acknowledgement, so later locks need not move it.
+        if let Some(deadline) = state.next_deadline()
+            && serving.timer.is_none_or(|timer| deadline < timer)
+        {
+            serving.timer = Some(deadline);
+            self.timer_moved.notify_one();
+        }
+        if state.dead_ranges().next().is_some() {
+            self.dead_letters_due.notify_one();
+        }
+        let has_job = serving.needs_check || serving.has_changes() || !is_used;
+        if serving.handed_over.is_some() || (has_job && !serving.is_busy) {
+            self.job_ready.notify_one();
+        }
+        Ok(Some(changed))
+    }
+
+    /// Fails unless this broker still leads the partition in the epoch of the load.
+    pub(super) fn check_leader(&self) -> Result<(), Failure> {
+        match self.replica.check_leader(-1) {
+            Ok(role) if role.leader_epoch == self.leader_epoch => Ok(()),
+            Ok(_) => Err(Failure::NOT_LEADER),
+            Err(fault) => Err(Failure::Partition(fault)),
+        }
+    }
+
+    pub(super) fn count(&self, operation: Operation) {
+        self.topic_counts.add(operation);
+        self.services.counters.operations.add(operation);
+    }
+
+    pub(super) fn settings(&self) -> Arc<ShareSettings> {
+        self.inner.lock().settings.clone()
+    }
+
+    pub(super) fn set_settings(&self, settings: &Arc<ShareSettings>) {
+        self.inner.lock().settings = settings.clone();
+        let _ = self.change(|state| state.set_settings(settings.clone()));
+    }
+
+    /// Sets whether the group has a session. Without one the share partition ends, as soon as its
+    /// changes and dead letters are written.
+    pub(super) fn set_used(&self, is_used: bool) {
+        self.inner.lock().is_used = is_used;
+        if !is_used {
+            self.job_ready.notify_one();
+        }
+    }
+
+    /// Has the stored state compared with this one before the next write. The coordinator does not
+    /// report that a group was deleted or has got other offsets.
+    pub(super) fn request_check(&self) {
+        let _ = self.with_serving(|serving| serving.needs_check = true);
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        matches!(self.inner.lock().phase, Phase::Ended(_))
+    }
+
+    /// Ends the share partition. Waiting and later requests get `failure`.
+    pub(super) fn end(&self, failure: &Failure) {
+        self.end_locked(&mut self.inner.lock(), failure);
+    }
+
+    fn end_locked(&self, inner: &mut Inner, failure: &Failure) {
+        match &mut inner.phase {
+            Phase::Loading => {}
+            Phase::Serving(serving) => {
+                let waiting = serving.writing.drain(..).chain(serving.queued.drain(..));
+                waiting.for_each(|it| drop(it.send(Err(failure.clone()))));
+            }
+            Phase::Ended(_) => return,
+        }
+        inner.phase = Phase::Ended(failure.clone());
+        self.queue.wake_all();
+        self.job_ready.notify_one();
+    }
+
+    /// Begins to serve a stored state whose start offset is decided.
+    pub(super) fn serve(&self, stored: &StoredState) {
+        let mut inner = self.inner.lock();
+        if matches!(inner.phase, Phase::Loading) {
+            inner.phase = Phase::Serving(Box::new(Serving {
+                state: SharePartition::load(stored, inner.settings.clone()),
+                queued: Vec::new(),
+                writing: Vec::new(),
+                is_busy: false,
+                needs_check: false,
+                handed_over: None,
+                backoff: RETRY_BACKOFF,
+                retry_at: None,
+                timer: None,
+                expired: 0,
+            }));
+        }
+        drop(inner);
+        let _ = self.with_serving(|_| ());
+    }
+
+    /// Ends the locks whose time is over, and returns when the next one ends.
+    pub(super) fn expire_locks(&self) -> Option<Instant> {
+        let timer = self.with_serving(|serving| {
+            let now = clock::now();
+            if serving.timer.is_some_and(|timer| timer <= now) {
+                serving.expired += serving.state.expire_locks(now);
+                serving.timer = serving.state.next_deadline();
+            }
+            serving.timer
+        });
+        timer.ok().flatten().flatten()
+    }
+
+    pub(super) fn next_job(&self) -> Job {
+        let inner = &mut *self.inner.lock();
+        let is_idle = match &mut inner.phase {
+            Phase::Loading => true,
+            Phase::Ended(_) => return Job::End,
+            Phase::Serving(serving) => {
+                if let Some(job) = self.job_of(serving) {
+                    return job;
+                }
+                let state = &serving.state;
+                state.next_deadline().is_none() && state.dead_ranges().next().is_none()
+            }
+        };
+        if is_idle && !inner.is_used {
+            self.end_locked(inner, &Failure::NOT_LEADER);
+            return Job::End;
+        }
+        Job::Wait(None)
+    }
+
+    /// Returns `None` if all changes are stored.
+    fn job_of(&self, serving: &mut Serving) -> Option<Job> {
+        if let Some(write) = serving.handed_over.take() {
+            return Some(Job::Write(write));
+        } else if serving.is_busy {
+            return Some(Job::Wait(None));
+        } else if std::mem::take(&mut serving.needs_check) {
+            serving.is_busy = true;
+            return Some(Job::Check);
+        }
+        let retry_at = serving.retry_at.filter(|_| serving.queued.is_empty());
+        serving.has_changes().then(|| match retry_at {
+            Some(at) if at > clock::now() => Job::Wait(Some(at)),
+            Some(_) | None => Job::Write(self.begin_write(serving)),
+        })
+    }
+
+    fn begin_write(&self, serving: &mut Serving) -> Write {
+        serving.is_busy = true;
+        std::mem::swap(&mut serving.writing, &mut serving.queued);
+        let write = (serving.state).begin_write(self.key.clone(), self.leader_epoch);
+        Write {
+            start_offset: write.start_offset,
+            outcome: self.services.persister.write(write),
+        }
+    }
+
+    pub(super) fn finish_write(&self, start_offset: i64, outcome: Result<(), Refusal>) {
+        if let Err(refusal) = &outcome
+            && failure::is_final(refusal.code)
+        {
+            return self.end_after(refusal);
+        }
+        let _ = self.with_serving(|serving| {
+            serving.is_busy = false;
+            match &outcome {
+                Ok(()) => {
+                    serving.state.commit_write(start_offset);
+                    (serving.backoff, serving.retry_at) = (RETRY_BACKOFF, None);
+                }
+                Err(refusal) => {
+                    serving.state.roll_back_write();
+                    if serving.backoff.failures() == 0 {
+                        self.warn(
+                            refusal,
+                            "acknowledgements of a share group cannot be stored",
+                        );
+                    }
+                    let delay = serving.backoff.next_delay(RETRY_DELAY_MAX);
+                    serving.retry_at = Some(clock::now() + delay);
+                }
+            }
+            let outcome = outcome.map_err(Failure::of_coordinator);
+            for confirmation in serving.writing.drain(..) {
+                drop(confirmation.send(outcome.clone()));
+            }
+        });
+    }
+
+    /// Returns whether the state must be loaded again. A check without a response is not repeated,
+    /// since the state epoch still fences the next write.
+    pub(super) fn finish_check(&self, stored: &Result<StoredState, Refusal>) -> bool {
+        let is_outdated = |state: &SharePartition| {
+            (stored.as_ref()).is_ok_and(|stored| state.is_outdated_by(stored))
+        };
+        if let Err(refusal) = stored
+            && failure::is_final(refusal.code)
+        {
+            self.end_after(refusal);
+        }
+        let mut inner = self.inner.lock();
+        match &mut inner.phase {
+            Phase::Serving(serving) if is_outdated(&serving.state) => {
+                inner.phase = Phase::Loading;
+                self.queue.offer(None);
+                return true;
+            }
+            Phase::Serving(serving) => serving.is_busy = false,
+            Phase::Loading | Phase::Ended(_) => {}
+        }
+        false
+    }
+
+    fn end_after(&self, refusal: &Refusal) {
+        if let Some(line) = self.services.log_limit.admit() {
+            let (group, partition) = (&*self.key.group, &self.replica.name);
+            let (error, omitted) = (refusal.code.name(), line.omitted);
+            info!(group, %partition, error, omitted, "a share partition is unloaded, because its stored state or its leader has changed");
+        }
+        self.end(&Failure::of_coordinator(refusal.clone()));
+    }
+
+    /// Logs an error of the share coordinator.
+    pub(super) fn warn(&self, refusal: &Refusal, consequence: &'static str) {
+        if let Some(line) = self.services.log_limit.admit() {
+            let (group, partition) = (&*self.key.group, &self.replica.name);
+            let (error, cause) = (refusal.code.name(), refusal.message_or_default());
+            warn!(group, %partition, error, cause, omitted = line.omitted, "{consequence}");
+        }
+    }
+
+    pub(super) fn snapshot(&self) -> Option<PartitionSnapshot> {
+        let inner = self.inner.lock();
+        let Phase::Serving(serving) = &inner.phase else {
+            return None;
+        };
+        let (records, ranges) = serving.state.size();
+        Some(PartitionSnapshot {
+            group: self.key.group.clone(),
+            name: self.replica.name.clone(),
+            records,
+            ranges,
+            expired: serving.expired,
+        })
+    }
+}
+
+impl Serving {
+    fn has_changes(&self) -> bool {
+        !self.queued.is_empty() || self.state.has_changes()
+    }
+}

@@ -1,0 +1,30 @@
+//! The part of share groups (KIP-932) that runs on the leader of a partition: it hands records to
+//! members, takes their acknowledgements, and has the share coordinator store the outcome.
+//!
+//! Every record is delivered until it is acknowledged or reaches its delivery limit, and not again
+//! after its acknowledgement was confirmed. Nothing runs while a broker has no share session.
+//!
+//! - `partition`: the delivery state of one partition for one group, without I/O.
+//! - `loaded`: that state with its waiting requests and its write to the share coordinator.
+//! - `driver`: the task that loads it, ends its locks and writes its dead letters.
+//! - `queue`: the fetches that wait for one share partition.
+//! - `fetch`: acquires records from the share partitions of a request.
+//! - `session`: the partitions that one member fetches from this broker.
+//! - `manager`: all sessions and loaded share partitions of a broker.
+//! - `failure`: why a share partition cannot serve a request.
+//! - `stats`: the counters for metrics.
+
+mod driver;
+pub(crate) mod failure;
+pub(crate) mod fetch;
+pub(crate) mod loaded;
+mod manager;
+pub(crate) mod partition;
+mod queue;
+pub(crate) mod session;
+pub(crate) mod stats;
+
+#[cfg(test)]
+pub(crate) mod testkit;
+
+pub(crate) use self::manager::ShareManager;

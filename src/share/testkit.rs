@@ -1,0 +1,33 @@
+//! A share manager for the tests of the layers above.
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use super::manager::ShareManager;
+use crate::client::{ControllerRoute, NodeConnector};
+use crate::coordinator::dead_letters::DeadLetterWriter;
+use crate::coordinator::testkit::{NODE_ID, TestGroupNode};
+use crate::os::tasks::Tasks;
+
+/// Creates a manager that sees only the current metadata image of a node, and no controller.
+pub(crate) fn new_share_manager(node: &TestGroupNode) -> Arc<ShareManager> {
+    let image = Arc::new(node.image.clone());
+    let image = Arc::new(move || image.clone());
+    let route = ControllerRoute {
+        node_id: NODE_ID,
+        location: watch::channel(None).1,
+        connector: NodeConnector::new("PLAINTEXT", None),
+        local: None,
+    };
+    let (options, replicas) = (node.options.clone(), node.replicas.clone());
+    let connections = (&route.connector, route.channel());
+    let dead_letters = DeadLetterWriter::new(options.clone(), replicas, connections, image.clone());
+    ShareManager::new(
+        options,
+        image,
+        node.new_persister(),
+        Arc::new(dead_letters),
+        Tasks::new(),
+    )
+}
