@@ -9,12 +9,12 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use super::machine::JournalEntry;
+use super::modern::members::LEAVE_GROUP_EPOCH;
 use super::records::{
     ClassicMember, ConsumerGroupCurrentMemberAssignmentValue, GroupMetadataValue, GroupRecord,
     TopicPartitions,
 };
 use super::scenario::new_group;
-use super::state::consumer::LEAVE_GROUP_EPOCH;
 use crate::base::TopicId;
 use crate::coordinator::entry::StoredRecord as _;
 

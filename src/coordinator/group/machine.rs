@@ -16,7 +16,7 @@ use crate::config::options::Options;
 use crate::coordinator::entry;
 use crate::machine::{Now, Outcome, RequestId};
 use crate::metadata::image::MetadataImage;
-use crate::protocol::error::ErrorCode;
+use crate::protocol::error::{ErrorCode, Refusal};
 
 /// How long an expired timer waits after the log refused its records
 /// (`CoordinatorRuntime.EventBasedCoordinatorTimer`).
@@ -201,6 +201,19 @@ impl GroupMachine {
     pub(super) fn schedule(&mut self, ctx: &EventContext, deadline: Deadline, ms: i32) {
         let timeout = Duration::from_millis(u64::try_from(ms).unwrap_or(0));
         self.timers.set(deadline, ctx.now.instant + timeout);
+    }
+
+    /// Fails if one of the records is too large for `__consumer_offsets`. The caller must not have
+    /// applied any of them.
+    pub(super) fn check_size(&self, records: &[GroupRecord]) -> Result<(), Refusal> {
+        match records.iter().all(|record| self.fits(record)) {
+            true => Ok(()),
+            false => Err(ErrorCode::UnknownServerError.into()),
+        }
+    }
+
+    pub(super) fn fits(&self, record: &GroupRecord) -> bool {
+        (self.settings.record_fits)(record)
     }
 
     /// The current broker configuration.

@@ -19,6 +19,8 @@ use super::subscription;
 use crate::base::re2::TopicRegex;
 use crate::config::BrokerConfig;
 use crate::coordinator::group::machine::MetadataView;
+use crate::coordinator::group::modern::draft::Draft;
+use crate::coordinator::group::modern::members::{group_is_full, is_blank, unknown_member};
 use crate::coordinator::group::records::{GroupRecord, KEY_STRING_BYTES_MAX};
 use crate::coordinator::group::requests::{
     ConsumerHeartbeat, ConsumerHeartbeatResult, UnresolvedPatterns,
@@ -104,36 +106,12 @@ pub(super) struct DecisionInputs<'a> {
     pub(super) known: RefreshState,
 }
 
-/// A consumer group with changes that are not committed yet, and the records of these changes.
-pub(super) struct GroupDraft<'a> {
-    pub(super) group: Cow<'a, ConsumerGroup>,
-    pub(super) records: Vec<GroupRecord>,
-    /// Whether the consumer group is new or was converted from a classic group.
-    is_new: bool,
-}
+pub(super) type GroupDraft<'a> = Draft<'a, ConsumerGroup>;
 
-impl<'a> GroupDraft<'a> {
-    pub(super) fn of(group: &'a ConsumerGroup) -> Self {
-        Self {
-            group: Cow::Borrowed(group),
-            records: Vec::new(),
-            is_new: false,
-        }
-    }
-
+impl GroupDraft<'_> {
     /// Creates a new group. `records` are written before those of the group.
     pub(super) fn new(id: Arc<str>, records: Vec<GroupRecord>) -> Self {
-        Self {
-            group: Cow::Owned(ConsumerGroup::new(id)),
-            records,
-            is_new: true,
-        }
-    }
-
-    /// Adds a record and applies it to the group.
-    pub(super) fn write(&mut self, record: GroupRecord) {
-        self.group.to_mut().replay(&record);
-        self.records.push(record);
+        Self::of_new(ConsumerGroup::new(id), records)
     }
 
     pub(super) fn bump_epoch(&mut self, metadata_hash: i64) {
@@ -166,8 +144,6 @@ fn refuse<T>(code: ErrorCode, words: impl Into<Cow<'static, str>>) -> Result<T, 
 
 /// Checks the fields of a heartbeat that are independent of the group.
 pub(super) fn check(req: &ConsumerHeartbeat, config: &GroupConfig) -> Result<(), Refusal> {
-    // Only characters up to the ASCII space count as blank, as in Java's `String.trim`.
-    let is_blank = |text: &Arc<str>| text.chars().all(|it| it <= ' ');
     let invalid = |words: &'static str| refuse(ErrorCode::InvalidRequest, words);
     let must_have_id = req.must_have_id || req.epoch > 0 || req.epoch == -1;
     if must_have_id && is_blank(&req.member) {
@@ -278,11 +254,7 @@ pub(super) fn refuse_if_full(
     if group.members.len() < config.size_max || group.members.contains_key(member) {
         return Ok(());
     }
-    let words = format!(
-        "The consumer group has reached its maximum capacity of {} members.",
-        config.size_max
-    );
-    refuse(ErrorCode::GroupMaxSizeReached, words)
+    Err(group_is_full("consumer", config.size_max))
 }
 
 /// The member that sent a request, and the protocol it uses.
@@ -306,7 +278,7 @@ pub(super) fn find_or_create_member(
         let member = match known {
             Some(member) => Member::clone(member),
             None if entry.joins => Member::new(entry.member.clone()),
-            None => return Err(unknown_member(&draft.group, entry.member)),
+            None => return Err(unknown_member(&draft.group.id, entry.member)),
         };
         check(&member)?;
         return Ok(member);
@@ -353,11 +325,6 @@ pub(super) fn check_instance_owner(
         return refuse(ErrorCode::FencedInstanceId, words);
     }
     Ok(holder)
-}
-
-pub(super) fn unknown_member(group: &ConsumerGroup, member: &str) -> Refusal {
-    let words = format!("Member {member} is not a member of group {}.", group.id);
-    Refusal::new(ErrorCode::UnknownMemberId, words)
 }
 
 fn replace(draft: &mut GroupDraft<'_>, old: &Member, id: &Arc<str>) -> Member {

@@ -12,13 +12,15 @@ use super::subscription;
 use crate::coordinator::group::machine::{
     Deadline, Effect, EventContext, GroupMachine, MetadataView, member_deadlines,
 };
+use crate::coordinator::group::modern::draft::Replay;
+use crate::coordinator::group::modern::members::{LEAVE_GROUP_EPOCH, unknown_member};
 use crate::coordinator::group::records::GroupRecord;
 use crate::coordinator::group::requests::{
     ConsumerHeartbeat, ConsumerHeartbeatResult, DescribeConsumerGroups, DescribedConsumer,
     DescribedConsumerGroup, StoreResolvedRegexes, UnresolvedPatterns,
 };
 use crate::coordinator::group::state::consumer::{
-    ConsumerGroup, LEAVE_GROUP_EPOCH, LEAVE_GROUP_STATIC_EPOCH, Member, MemberState, RefreshState,
+    ConsumerGroup, LEAVE_GROUP_STATIC_EPOCH, Member, MemberState, RefreshState,
 };
 use crate::coordinator::group::state::group::Group;
 use crate::coordinator::group::state::rebalance::{Cause, Reason};
@@ -86,19 +88,6 @@ impl GroupMachine {
             true => Arc::from((self.settings.uuid)().to_string()),
             false => requested.clone(),
         }
-    }
-
-    /// Fails if one of the records is too large for `__consumer_offsets`. The caller must not have
-    /// applied any of them.
-    pub(super) fn check_size(&self, records: &[GroupRecord]) -> Result<(), Refusal> {
-        match records.iter().all(|record| self.fits(record)) {
-            true => Ok(()),
-            false => Err(ErrorCode::UnknownServerError.into()),
-        }
-    }
-
-    pub(super) fn fits(&self, record: &GroupRecord) -> bool {
-        (self.settings.record_fits)(record)
     }
 
     /// Opens the group for a heartbeat: an existing group, a new one, or a converted classic group.
@@ -191,7 +180,7 @@ impl GroupMachine {
                 Some(member)
             }
         };
-        let member = member.ok_or_else(|| heartbeat::unknown_member(group, &req.member))?;
+        let member = member.ok_or_else(|| unknown_member(&group.id, &req.member))?;
         if req.epoch == LEAVE_GROUP_STATIC_EPOCH {
             let mut away = Member::clone(&member);
             away.epoch = LEAVE_GROUP_STATIC_EPOCH;

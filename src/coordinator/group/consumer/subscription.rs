@@ -8,27 +8,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use twox_hash::XxHash3_64;
-
 use crate::base::TopicId;
 use crate::base::re2::TopicRegex;
 use crate::coordinator::group::modern::assignment::{Assignment, GroupSpec, MemberSpec};
-use crate::coordinator::group::modern::topic_hash::topic_hash;
+use crate::coordinator::group::modern::topic_hash::topics_hash;
 use crate::coordinator::group::requests::UnresolvedPatterns;
 use crate::coordinator::group::state::consumer::{ConsumerGroup, Member};
 use crate::metadata::image::MetadataImage;
 
 /// The hash of all existing topics that the group is subscribed to; zero if there are none.
 pub(super) fn group_hash(group: &ConsumerGroup, image: &MetadataImage) -> i64 {
-    // Subscribed topics are iterated by ascending name.
-    let names = group.subscribed();
-    let topics = names.filter_map(|name| image.topics.topic_by_name(name));
-    let hashes = topics.flat_map(|topic| topic_hash(topic, image).to_le_bytes());
-    let all: Vec<u8> = hashes.collect();
-    match all.is_empty() {
-        true => 0,
-        false => XxHash3_64::oneshot(&all).cast_signed(),
-    }
+    topics_hash(group.subscribed(), image)
 }
 
 /// The input of an assignor for this group.
@@ -121,8 +111,12 @@ pub(crate) fn resolve_regexes(
 
 #[cfg(test)]
 mod tests {
+    use twox_hash::XxHash3_64;
+
     use super::*;
     use crate::base::{LeaderEpoch, NodeId, Uuid};
+    use crate::coordinator::group::modern::draft::Replay;
+    use crate::coordinator::group::modern::topic_hash::topic_hash;
     use crate::coordinator::group::records::{GroupRecord, MemberKey};
     use crate::coordinator::group::requests::TopicFilter;
     use crate::metadata::record::{PartitionRecord, RegisterBrokerRecord, TopicRecord};

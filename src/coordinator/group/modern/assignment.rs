@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::base::TopicId;
+use crate::coordinator::group::records::TopicPartitions;
 
 /// Partitions by topic id. Topics without partitions are left out.
 pub(crate) type Assignment = BTreeMap<TopicId, BTreeSet<i32>>;
@@ -41,4 +42,23 @@ impl GroupSpec {
         };
         sets.all(|topics| Arc::ptr_eq(topics, first) || topics == first)
     }
+}
+
+/// Converts an assignment to the list format of records.
+pub(crate) fn to_topic_partitions(assignment: &Assignment) -> Vec<TopicPartitions> {
+    let listed = |(topic, partitions): (&TopicId, &BTreeSet<i32>)| TopicPartitions {
+        topic_id: *topic,
+        partitions: partitions.iter().copied().collect(),
+    };
+    assignment.iter().map(listed).collect()
+}
+
+/// Converts the list format of records to an assignment.
+pub(crate) fn to_assignment(listed: &[TopicPartitions]) -> Assignment {
+    let mut assignment = Assignment::new();
+    for topic in listed.iter().filter(|topic| !topic.partitions.is_empty()) {
+        let assigned = assignment.entry(topic.topic_id).or_default();
+        assigned.extend(topic.partitions.iter().copied());
+    }
+    assignment
 }

@@ -2,7 +2,11 @@
 //! share groups have the same assignments as consumer groups, and streams groups the same hash too.
 //!
 //! - `assignment`: the partitions of a member, and the input of an assignor.
+//! - `draft`: a group while a request changes it.
+//! - `members`: keys, checks and refusals of members.
 //! - `topic_hash`: the hash that shows whether a topic needs a new assignment.
 
 pub(crate) mod assignment;
+pub(super) mod draft;
+pub(super) mod members;
 pub(super) mod topic_hash;

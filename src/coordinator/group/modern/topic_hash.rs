@@ -1,6 +1,8 @@
 //! The hash of a topic, which changes when its partitions or their racks do. It equals that of
 //! Kafka 4.1 (`Utils.computeTopicHash`).
 
+use std::sync::Arc;
+
 use twox_hash::XxHash3_64;
 
 use crate::metadata::image::MetadataImage;
@@ -8,6 +10,20 @@ use crate::metadata::image::topics::Topic;
 
 /// The first byte of the hashed data, which identifies the version of the hash format.
 const TOPIC_HASH_MAGIC_BYTE: u8 = 0;
+
+/// The hash of those topics that exist; zero if there are none. The names must be ascending.
+pub(crate) fn topics_hash<'a>(
+    names: impl Iterator<Item = &'a Arc<str>>,
+    image: &MetadataImage,
+) -> i64 {
+    let topics = names.filter_map(|name| image.topics.topic_by_name(name));
+    let hashes = topics.flat_map(|topic| topic_hash(topic, image).to_le_bytes());
+    let all: Vec<u8> = hashes.collect();
+    match all.is_empty() {
+        true => 0,
+        false => XxHash3_64::oneshot(&all).cast_signed(),
+    }
+}
 
 pub(crate) fn topic_hash(topic: &Topic, image: &MetadataImage) -> u64 {
     let mut out = vec![TOPIC_HASH_MAGIC_BYTE];

@@ -16,18 +16,20 @@ use std::sync::Arc;
 
 use super::classic::most_frequent;
 use crate::base::TopicId;
-use crate::coordinator::group::modern::assignment::Assignment;
+use crate::coordinator::group::modern::assignment::{
+    Assignment, to_assignment, to_topic_partitions,
+};
+use crate::coordinator::group::modern::draft::Replay;
+use crate::coordinator::group::modern::members::{LEAVE_GROUP_EPOCH, decrement, member_key};
 use crate::coordinator::group::records::{
     ClassicMemberMetadata, ConsumerGroupCurrentMemberAssignmentValue,
     ConsumerGroupMemberMetadataValue, ConsumerGroupMetadataValue,
     ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue,
     ConsumerGroupTargetAssignmentMemberValue, ConsumerGroupTargetAssignmentMetadataValue, GroupKey,
-    GroupRecord, MemberKey, Nullable, TopicPartitions,
+    GroupRecord, Nullable,
 };
 use crate::coordinator::group::requests::Client;
 
-/// The member epoch of a member that left permanently (`LEAVE_GROUP_MEMBER_EPOCH`).
-pub(crate) const LEAVE_GROUP_EPOCH: i32 = -1;
 /// The member epoch of a static member that left temporarily (`LEAVE_GROUP_STATIC_MEMBER_EPOCH`,
 /// KIP-345).
 pub(crate) const LEAVE_GROUP_STATIC_EPOCH: i32 = -2;
@@ -368,31 +370,6 @@ impl ConsumerGroup {
     }
 }
 
-fn member_key(group: &Arc<str>, member: &Arc<str>) -> MemberKey {
-    MemberKey {
-        group: group.clone(),
-        member: member.clone(),
-    }
-}
-
-/// Converts an assignment to the list format of records.
-pub(super) fn to_topic_partitions(assignment: &Assignment) -> Vec<TopicPartitions> {
-    let listed = |(topic, partitions): (&TopicId, &BTreeSet<i32>)| TopicPartitions {
-        topic_id: *topic,
-        partitions: partitions.iter().copied().collect(),
-    };
-    assignment.iter().map(listed).collect()
-}
-
-fn to_assignment(listed: &[TopicPartitions]) -> Assignment {
-    let mut assignment = Assignment::new();
-    for topic in listed.iter().filter(|topic| !topic.partitions.is_empty()) {
-        let assigned = assignment.entry(topic.topic_id).or_default();
-        assigned.extend(topic.partitions.iter().copied());
-    }
-    assignment
-}
-
 #[cfg(test)]
 impl ConsumerGroup {
     /// Describes the durable state and everything derived from it, for comparison in tests.
@@ -409,9 +386,8 @@ impl ConsumerGroup {
 }
 
 // Replay of records. Only these functions change the durable state.
-impl ConsumerGroup {
-    /// Applies a record of this group.
-    pub(crate) fn replay(&mut self, record: &GroupRecord) {
+impl Replay for ConsumerGroup {
+    fn replay(&mut self, record: &GroupRecord) {
         match record {
             GroupRecord::ConsumerGroupMetadata(_, value) => {
                 let value = value.clone().unwrap_or_default();
@@ -459,7 +435,9 @@ impl ConsumerGroup {
             GroupRecord::OffsetCommit(..) | GroupRecord::GroupMetadata(..) => {}
         }
     }
+}
 
+impl ConsumerGroup {
     fn update_member(&mut self, id: &Arc<str>, change: impl FnOnce(&mut Member)) {
         let before = self.members.get(id).cloned();
         let mut after = match &before {
@@ -541,16 +519,6 @@ impl ConsumerGroup {
                 *self.subscribers.entry(topic.clone()).or_default() += 1;
             }
             self.regexes.insert(regex.clone(), resolved);
-        }
-    }
-}
-
-/// Lowers a count and removes it at zero.
-fn decrement(counts: &mut BTreeMap<Arc<str>, usize>, key: &Arc<str>) {
-    if let Some(count) = counts.get_mut(key) {
-        *count -= 1;
-        if *count == 0 {
-            counts.remove(key);
         }
     }
 }
