@@ -8,6 +8,7 @@ use kafka_protocol::messages::alter_partition_reassignments_request::{
 use kafka_protocol::messages::alter_replica_log_dirs_request::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic,
 };
+use kafka_protocol::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequestTopic;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -15,6 +16,7 @@ use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsTopic,
 };
+use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_producers_request::TopicRequest as ProducersOfTopic;
@@ -53,6 +55,7 @@ use crate::protocol::newer::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest,
 };
 use crate::protocol::newer::share_fetch::ShareFetchRequest;
+use crate::protocol::newer::share_offsets::{self, DescribeShareGroupOffsetsRequest};
 use crate::protocol::newer::share_state::{
     ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
 };
@@ -161,6 +164,16 @@ pub(super) fn share_fetch(member: &str) -> ShareFetchRequest {
         }],
         ..Default::default()
     }
+}
+
+/// Creates the share group `s`.
+pub(super) fn alter_share_offsets() -> AlterShareGroupOffsetsRequest {
+    let altered = AlterShareGroupOffsetsRequestTopic::default()
+        .with_topic_name(topic())
+        .with_partitions(vec![Default::default()]);
+    AlterShareGroupOffsetsRequest::default()
+        .with_group_id(GroupId(text("s")))
+        .with_topics(vec![altered])
 }
 
 fn describe_acls() -> DescribeAclsRequest {
@@ -412,6 +425,30 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
                 group_id: Some("g".into()), member_id: Some("acknowledger".into()),
                 share_session_epoch: -1, is_renew_ack: false, topics: share_fetch("").topics };
             ["READ group g", "READ topic t"] => [GroupAuthorizationFailed];
+        ShareGroupHeartbeatRequest: ShareGroupHeartbeatRequest::default()
+            .with_group_id(group())
+            .with_member_id(text("m"))
+            .with_subscribed_topic_names(Some(vec![topic()]));
+            ["READ group g", "DESCRIBE topic t"] => [GroupAuthorizationFailed];
+        ShareGroupDescribeRequest: ShareGroupDescribeRequest::default()
+            .with_group_ids(vec![group()]);
+            ["DESCRIBE group g"] => [GroupAuthorizationFailed];
+        DescribeShareGroupOffsetsRequest: DescribeShareGroupOffsetsRequest {
+                groups: vec![share_offsets::DescribeShareGroupOffsetsRequestGroup {
+                    group_id: "g".into(),
+                    topics: Some(vec![share_offsets::DescribeShareGroupOffsetsRequestTopic {
+                        topic_name: "t".into(),
+                        partitions: vec![0],
+                    }]),
+                }],
+            };
+            ["DESCRIBE group g", "DESCRIBE topic t"] => [GroupAuthorizationFailed];
+        AlterShareGroupOffsetsRequest: alter_share_offsets();
+            ["READ group s", "READ topic t"] => [GroupAuthorizationFailed];
+        DeleteShareGroupOffsetsRequest: DeleteShareGroupOffsetsRequest::default()
+            .with_group_id(GroupId(text("s")))
+            .with_topics(vec![DeleteShareGroupOffsetsRequestTopic::default().with_topic_name(topic())]);
+            ["DELETE group s", "READ topic t"] => [GroupAuthorizationFailed];
         ListConfigResourcesRequest: ListConfigResourcesRequest::default();
             ["DESCRIBE_CONFIGS cluster"] => [ClusterAuthorizationFailed];
         DescribeTopicPartitionsRequest: DescribeTopicPartitionsRequest::default()

@@ -11,8 +11,8 @@ use kafka_protocol::protocol::Request;
 use tokio::sync::watch;
 
 use super::access_cases_test::{
-    Case, cases, decode_response, further_cases, id_of_t, offset_commit, request_frame,
-    share_fetch, text, topic,
+    Case, alter_share_offsets, cases, decode_response, further_cases, id_of_t, offset_commit,
+    request_frame, share_fetch, text, topic,
 };
 use super::context::{BrokerServices, NodeServices};
 use super::controller::{ActiveController, ControllerServices};
@@ -27,6 +27,7 @@ use crate::client::{ControllerRoute, NodeConnector};
 use crate::controller::Controller;
 use crate::controller::testkit::test_settings;
 use crate::coordinator::dead_letters::DeadLetterWriter;
+use crate::coordinator::lag::LagLookup;
 use crate::coordinator::testkit::{NODE_ID, TestGroupNode, new_topic_records, topic_id};
 use crate::coordinator::txn::requests::InitProducer;
 use crate::machine::{Now, driver};
@@ -150,6 +151,7 @@ impl TestBroker {
         records.extend(new_topic_records("__share_group_state", topic_id(4), 1));
         let (image, changes) = node.apply_metadata(&records);
         node.replicas.apply_metadata_changes(&image, &changes);
+        node.reload_groups();
         let transactions = node.new_txn_coordinator();
         let init = InitProducer {
             transactional_id: "x".into(),
@@ -211,6 +213,9 @@ impl TestBroker {
             (&route.connector, route.channel()),
             Arc::new(move || image.clone()),
         );
+        let (connector, image) = (route.connector.clone(), metadata.borrow().image.clone());
+        let image = Arc::new(move || image.clone());
+        let lag = LagLookup::new(NODE_ID, node.replicas.clone(), connector, image);
         let services = BrokerServices {
             node: common,
             broker_epoch: 0,
@@ -221,6 +226,7 @@ impl TestBroker {
             persister: node.new_persister(),
             dead_letters: Arc::new(dead_letters),
             shares: new_share_manager(&node),
+            lag,
             producer_ids: Default::default(),
             fetch_sessions: FetchSessionCache::new(10),
             reachability: Default::default(),
@@ -378,7 +384,12 @@ async fn every_api_is_denied_without_its_permissions_and_served_with_exactly_the
     for case in cases().into_iter().chain(further_cases()) {
         let name = find_api(APIS, case.key).unwrap().name();
         let name = format!("{name} {:?}", case.needed);
-        let mut broker = TestBroker::new(&[]).await;
+        let mut broker = TestBroker::new(EVERYTHING).await;
+        if case.key == DeleteShareGroupOffsetsRequest::KEY {
+            // The errors of topics are returned only for a share group that exists.
+            broker.send(&alter_share_offsets()).await;
+        }
+        broker.set_acls(&[], &[]);
         if case.is_for_controller {
             Arc::make_mut(&mut broker.session).kind = ListenerKind::Controller;
         }
@@ -477,6 +488,30 @@ async fn refusals_equal_those_of_kafka() {
         let kafkas = without_java_object(&(case.format_response)(kafkas.into(), version));
         let name = find_api(APIS, key).unwrap().name();
         assert_eq!(ours, kafkas, "{name} v{version}");
+    }
+}
+
+#[tokio::test]
+async fn a_share_group_shows_no_hidden_topic() {
+    let broker = TestBroker::new(EVERYTHING).await;
+    let id = || GroupId(text("s"));
+    let join = ShareGroupHeartbeatRequest::default()
+        .with_group_id(id())
+        .with_member_id(text("m"))
+        .with_subscribed_topic_names(Some(vec![topic()]));
+    broker.send(&alter_share_offsets()).await;
+    broker.send(&join).await;
+    let describe = ShareGroupDescribeRequest::default().with_group_ids(vec![id()]);
+    let all =
+        describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup::default();
+    let all = vec![all.with_group_id(id()).with_topics(None)];
+    let offsets = DescribeShareGroupOffsetsRequest::default().with_groups(all);
+    let hidden = TopicAuthorizationFailed.code();
+    for (denied, code, topics) in [("DESCRIBE topic u", 0, 1), ("DESCRIBE topic t", hidden, 0)] {
+        broker.set_acls(EVERYTHING, &[denied]);
+        assert_eq!(broker.send(&describe).await.groups[0].error_code, code);
+        let described = broker.send_version(&offsets, 0).await;
+        assert_eq!(described.groups[0].topics.len(), topics);
     }
 }
 

@@ -19,6 +19,7 @@ use crate::coordinator::dead_letters::DeadLetterWriter;
 use crate::coordinator::group::GroupMachine;
 use crate::coordinator::group::requests::Client;
 use crate::coordinator::group_coordinator::GroupCoordinator;
+use crate::coordinator::lag::LagLookup;
 use crate::coordinator::share_state::Persister;
 use crate::coordinator::txn_coordinator::TxnCoordinator;
 use crate::machine::request::Request;
@@ -95,6 +96,7 @@ pub(crate) struct BrokerServices {
     pub(crate) persister: Arc<Persister>,
     pub(crate) dead_letters: Arc<DeadLetterWriter>,
     pub(crate) shares: Arc<ShareManager>,
+    pub(crate) lag: LagLookup,
     pub(crate) producer_ids: ProducerIdPool,
     pub(crate) fetch_sessions: FetchSessionCache,
     pub(crate) reachability: Arc<ReachabilityHints>,

@@ -199,6 +199,11 @@ async fn an_error_hits_one_partition_of_a_request() {
         story.fails_one(PARTITION, 0, &new!(OffsetDeleteRequest { group_id: text("g").into(), topics: topics })).await;
     }
     {
+        use alter_share_group_offsets_request::*;
+        let topics = t_and_u!(AlterShareGroupOffsetsRequestTopic { topic_name, partitions: two!(AlterShareGroupOffsetsRequestPartition { partition_index }) });
+        story.fails_one(PARTITION, 0, &new!(AlterShareGroupOffsetsRequest { group_id: text("s").into(), topics: topics })).await;
+    }
+    {
         use txn_offset_commit_request::*;
         let topics = t_and_u!(TxnOffsetCommitRequestTopic { name, partitions: two!(TxnOffsetCommitRequestPartition { partition_index }) });
         story.fails_one(PARTITION, 3, &new!(TxnOffsetCommitRequest { topics: topics })).await;
@@ -240,6 +245,12 @@ async fn an_error_hits_one_topic_group_or_transaction_of_a_request() {
     story.fails_one(GROUP, 5, &new!(DescribeGroupsRequest { groups: groups() })).await;
     story.fails_one(GROUP, 2, &new!(DeleteGroupsRequest { groups_names: groups() })).await;
     story.fails_one(GROUP, 1, &new!(ConsumerGroupDescribeRequest { group_ids: groups() })).await;
+    story.fails_one(GROUP, 1, &new!(ShareGroupDescribeRequest { group_ids: groups() })).await;
+    let shares = t_and_u!(describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup { group_id });
+    story.fails_one(GROUP, 0, &new!(DescribeShareGroupOffsetsRequest { groups: shares })).await;
+    story.broker.send_version(&super::access_cases_test::alter_share_offsets(), 0).await;
+    let topics = t_and_u!(delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic { topic_name });
+    story.fails_one(r#"{"topic":"t"}"#, 0, &new!(DeleteShareGroupOffsetsRequest { group_id: text("s").into(), topics: topics })).await;
     story.fails_one(GROUP, 4, &new!(FindCoordinatorRequest { coordinator_keys: vec![text("t"), text("u")] })).await;
     let id = r#"{"transactional_id":"t"}"#;
     story.fails_one(id, 3, &new!(FindCoordinatorRequest { key_type: 1, key: text("t") })).await;

@@ -2,15 +2,15 @@
 
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddRaftVoterRequest, AllocateProducerIdsRequest, AlterPartitionRequest,
-    ApiVersionsRequest, AssignReplicasToDirsRequest, BrokerHeartbeatRequest,
-    BrokerRegistrationRequest, ConsumerGroupHeartbeatRequest, ControllerRegistrationRequest,
-    DescribeAclsRequest, DescribeClusterRequest, DescribeDelegationTokenRequest, EndTxnRequest,
-    EnvelopeRequest, ExpireDelegationTokenRequest, FetchSnapshotRequest,
-    GetTelemetrySubscriptionsRequest, HeartbeatRequest, LeaveGroupRequest,
-    ListConfigResourcesRequest, ListGroupsRequest, ListTransactionsRequest, OffsetDeleteRequest,
-    PushTelemetryRequest, RemoveRaftVoterRequest, RenewDelegationTokenRequest,
-    SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest, UnregisterBrokerRequest,
-    UpdateFeaturesRequest,
+    AlterShareGroupOffsetsRequest, ApiVersionsRequest, AssignReplicasToDirsRequest,
+    BrokerHeartbeatRequest, BrokerRegistrationRequest, ConsumerGroupHeartbeatRequest,
+    ControllerRegistrationRequest, DeleteShareGroupOffsetsRequest, DescribeAclsRequest,
+    DescribeClusterRequest, DescribeDelegationTokenRequest, EndTxnRequest, EnvelopeRequest,
+    ExpireDelegationTokenRequest, FetchSnapshotRequest, GetTelemetrySubscriptionsRequest,
+    HeartbeatRequest, LeaveGroupRequest, ListConfigResourcesRequest, ListGroupsRequest,
+    ListTransactionsRequest, OffsetDeleteRequest, PushTelemetryRequest, RemoveRaftVoterRequest,
+    RenewDelegationTokenRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
+    ShareGroupHeartbeatRequest, SyncGroupRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
 use kafka_protocol::protocol::Request;
 
@@ -37,12 +37,14 @@ refusals! {
     AddRaftVoterRequest with error_message;
     AllocateProducerIdsRequest;
     AlterPartitionRequest;
+    AlterShareGroupOffsetsRequest with error_message;
     ApiVersionsRequest;
     AssignReplicasToDirsRequest;
     BrokerHeartbeatRequest;
     BrokerRegistrationRequest;
     ConsumerGroupHeartbeatRequest with specific_error_message;
     ControllerRegistrationRequest with error_message;
+    DeleteShareGroupOffsetsRequest with error_message;
     DescribeAclsRequest with error_message;
     DescribeClusterRequest with error_message;
     DescribeDelegationTokenRequest;
@@ -62,6 +64,7 @@ refusals! {
     RenewDelegationTokenRequest;
     SaslAuthenticateRequest with error_message;
     SaslHandshakeRequest;
+    ShareGroupHeartbeatRequest with specific_error_message;
     SyncGroupRequest;
     UnregisterBrokerRequest with error_message;
     UpdateFeaturesRequest with error_message;

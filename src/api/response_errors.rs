@@ -4,6 +4,7 @@ use kafka_protocol::messages;
 
 use crate::protocol::fetch::FetchResponseFrame;
 use crate::protocol::newer::share_acknowledge::ShareAcknowledgeResponse;
+use crate::protocol::newer::share_offsets::DescribeShareGroupOffsetsResponse;
 use crate::protocol::produce::ProduceResponseFrame;
 use crate::protocol::share_fetch_frame::ShareFetchFrame;
 use crate::protocol::simple_fetch::SimpleFetchResponse;
@@ -51,6 +52,7 @@ error_paths! {
     AlterPartitionResponse: error_code, topics.partitions.error_code;
     AlterPartitionReassignmentsResponse: error_code, responses.partitions.error_code;
     AlterReplicaLogDirsResponse: results.partitions.error_code;
+    AlterShareGroupOffsetsResponse: error_code, responses.partitions.error_code;
     AlterUserScramCredentialsResponse: results.error_code;
     ApiVersionsResponse: error_code;
     AssignReplicasToDirsResponse: error_code, directories.topics.partitions.error_code;
@@ -66,6 +68,7 @@ error_paths! {
     DeleteAclsResponse: filter_results.error_code, filter_results.matching_acls.error_code;
     DeleteGroupsResponse: results.error_code;
     DeleteRecordsResponse: topics.partitions.error_code;
+    DeleteShareGroupOffsetsResponse: error_code, responses.error_code;
     DeleteTopicsResponse: responses.error_code;
     DescribeAclsResponse: error_code;
     DescribeClientQuotasResponse: error_code;
@@ -111,11 +114,20 @@ error_paths! {
     RenewDelegationTokenResponse: error_code;
     SaslAuthenticateResponse: error_code;
     SaslHandshakeResponse: error_code;
+    ShareGroupDescribeResponse: groups.error_code;
+    ShareGroupHeartbeatResponse: error_code;
     SyncGroupResponse: error_code;
     TxnOffsetCommitResponse: topics.partitions.error_code;
     UnregisterBrokerResponse: error_code;
     UpdateFeaturesResponse: error_code, results.error_code;
     WriteTxnMarkersResponse: markers.topics.partitions.error_code;
+}
+
+impl ResponseErrors for DescribeShareGroupOffsetsResponse {
+    fn visit_errors(&self, visit: &mut dyn FnMut(i16)) {
+        visit_path!(visit, self, groups error_code);
+        visit_path!(visit, self, groups topics partitions error_code);
+    }
 }
 
 impl ResponseErrors for ProduceResponseFrame {

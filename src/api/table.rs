@@ -6,25 +6,26 @@ use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddRaftVoterRequest,
     AllocateProducerIdsRequest, AlterClientQuotasRequest, AlterConfigsRequest,
     AlterPartitionReassignmentsRequest, AlterPartitionRequest, AlterReplicaLogDirsRequest,
-    AlterUserScramCredentialsRequest, ApiVersionsRequest, ApiVersionsResponse,
-    AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest,
-    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, ControllerRegistrationRequest,
-    CreateAclsRequest, CreateDelegationTokenRequest, CreatePartitionsRequest, CreateTopicsRequest,
-    DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
-    DescribeAclsRequest, DescribeClientQuotasRequest, DescribeClusterRequest,
-    DescribeConfigsRequest, DescribeDelegationTokenRequest, DescribeGroupsRequest,
-    DescribeLogDirsRequest, DescribeProducersRequest, DescribeQuorumRequest,
-    DescribeTopicPartitionsRequest, DescribeTransactionsRequest,
-    DescribeUserScramCredentialsRequest, ElectLeadersRequest, EndTxnRequest, EnvelopeRequest,
-    EnvelopeResponse, ExpireDelegationTokenRequest, FetchRequest, FetchSnapshotRequest,
-    FindCoordinatorRequest, GetTelemetrySubscriptionsRequest, HeartbeatRequest,
-    IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest,
-    ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest,
+    AlterShareGroupOffsetsRequest, AlterUserScramCredentialsRequest, ApiVersionsRequest,
+    ApiVersionsResponse, AssignReplicasToDirsRequest, BrokerHeartbeatRequest,
+    BrokerRegistrationRequest, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest,
+    ControllerRegistrationRequest, CreateAclsRequest, CreateDelegationTokenRequest,
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest,
+    DeleteRecordsRequest, DeleteShareGroupOffsetsRequest, DeleteTopicsRequest, DescribeAclsRequest,
+    DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest,
+    DescribeDelegationTokenRequest, DescribeGroupsRequest, DescribeLogDirsRequest,
+    DescribeProducersRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest,
+    DescribeTransactionsRequest, DescribeUserScramCredentialsRequest, ElectLeadersRequest,
+    EndTxnRequest, EnvelopeRequest, EnvelopeResponse, ExpireDelegationTokenRequest, FetchRequest,
+    FetchSnapshotRequest, FindCoordinatorRequest, GetTelemetrySubscriptionsRequest,
+    HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest,
+    LeaveGroupRequest, ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest,
     ListPartitionReassignmentsRequest, ListTransactionsRequest, MetadataRequest,
     OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
     ProduceRequest, PushTelemetryRequest, RemoveRaftVoterRequest, RenewDelegationTokenRequest,
-    SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest, TxnOffsetCommitRequest,
-    UnregisterBrokerRequest, UpdateFeaturesRequest, WriteTxnMarkersRequest,
+    SaslAuthenticateRequest, SaslHandshakeRequest, ShareGroupDescribeRequest,
+    ShareGroupHeartbeatRequest, SyncGroupRequest, TxnOffsetCommitRequest, UnregisterBrokerRequest,
+    UpdateFeaturesRequest, WriteTxnMarkersRequest,
 };
 use kafka_protocol::messages::{
     DeleteShareGroupStateRequest, InitializeShareGroupStateRequest, ReadShareGroupStateRequest,
@@ -45,6 +46,7 @@ use crate::coordinator::share_state::{
 use crate::protocol::error::Refusal;
 use crate::protocol::newer::share_acknowledge::ShareAcknowledgeRequest;
 use crate::protocol::newer::share_fetch::ShareFetchRequest;
+use crate::protocol::newer::share_offsets::DescribeShareGroupOffsetsRequest;
 use crate::protocol::newer::share_state::{
     ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
 };
@@ -234,6 +236,8 @@ apis! {
     AssignReplicasToDirsRequest         73 [0..=0]                 Controller; cluster::replica_changes::assign_to_dirs;
     ListConfigResourcesRequest          74 [0..=1]                 Broker; admin::configs::list_resources;
     DescribeTopicPartitionsRequest      75 [0..=0]                 Broker; cluster::metadata::describe_topic_partitions;
+    ShareGroupHeartbeatRequest          76 [1..=1]                 Broker; groups::share::heartbeat;
+    ShareGroupDescribeRequest           77 [1..=1]                 Broker; groups::share::describe;
     ShareFetchRequest                   78 [1..=2]                 Broker; data::share::fetch::share_fetch;
     ShareAcknowledgeRequest             79 [1..=2]                 Broker; data::share::acknowledge::share_acknowledge;
     AddRaftVoterRequest                 80 [0..=0]                 Forwarded; cluster::voters::add_voter;
@@ -243,6 +247,9 @@ apis! {
     WriteShareGroupStateRequest         85 [0..=1]                 Broker; groups::share_state::serve::<WriteState>;
     DeleteShareGroupStateRequest        86 [0..=0]                 Broker; groups::share_state::serve::<DeleteState>;
     ReadShareGroupStateSummaryRequest   87 [0..=1]                 Broker; groups::share_state::serve::<ReadSummary>;
+    DescribeShareGroupOffsetsRequest    90 [0..=1]                 Broker; groups::share_offsets::describe;
+    AlterShareGroupOffsetsRequest       91 [0..=0]                 Broker; groups::share_offsets::alter;
+    DeleteShareGroupOffsetsRequest      92 [0..=0]                 Broker; groups::share_offsets::delete;
     VoterMessageRequest              16962 [0..=0]                 Controller; cluster::metadata_log::voter_message;
 }
 

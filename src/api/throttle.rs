@@ -7,12 +7,13 @@ use std::time::Duration;
 use kafka_protocol::messages::{
     AddOffsetsToTxnResponse, AddPartitionsToTxnResponse, AddRaftVoterResponse,
     AllocateProducerIdsResponse, AlterConfigsResponse, AlterPartitionReassignmentsResponse,
-    AlterPartitionResponse, AlterReplicaLogDirsResponse, AlterUserScramCredentialsResponse,
-    ApiVersionsResponse, AssignReplicasToDirsResponse, BrokerHeartbeatResponse,
-    BrokerRegistrationResponse, ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatResponse,
-    ControllerRegistrationResponse, CreateAclsResponse, CreateDelegationTokenResponse,
-    CreatePartitionsResponse, CreateTopicsResponse, DeleteAclsResponse, DeleteGroupsResponse,
-    DeleteRecordsResponse, DeleteTopicsResponse, DescribeAclsResponse,
+    AlterPartitionResponse, AlterReplicaLogDirsResponse, AlterShareGroupOffsetsResponse,
+    AlterUserScramCredentialsResponse, ApiVersionsResponse, AssignReplicasToDirsResponse,
+    BrokerHeartbeatResponse, BrokerRegistrationResponse, ConsumerGroupDescribeResponse,
+    ConsumerGroupHeartbeatResponse, ControllerRegistrationResponse, CreateAclsResponse,
+    CreateDelegationTokenResponse, CreatePartitionsResponse, CreateTopicsResponse,
+    DeleteAclsResponse, DeleteGroupsResponse, DeleteRecordsResponse,
+    DeleteShareGroupOffsetsResponse, DeleteTopicsResponse, DescribeAclsResponse,
     DescribeClientQuotasResponse, DescribeClusterResponse, DescribeConfigsResponse,
     DescribeDelegationTokenResponse, DescribeGroupsResponse, DescribeLogDirsResponse,
     DescribeProducersResponse, DescribeQuorumResponse, DescribeTopicPartitionsResponse,
@@ -24,7 +25,8 @@ use kafka_protocol::messages::{
     ListPartitionReassignmentsResponse, ListTransactionsResponse, MetadataResponse,
     OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse, OffsetForLeaderEpochResponse,
     PushTelemetryResponse, RemoveRaftVoterResponse, RenewDelegationTokenResponse,
-    SaslAuthenticateResponse, SaslHandshakeResponse, SyncGroupResponse, TxnOffsetCommitResponse,
+    SaslAuthenticateResponse, SaslHandshakeResponse, ShareGroupDescribeResponse,
+    ShareGroupHeartbeatResponse, SyncGroupResponse, TxnOffsetCommitResponse,
     UnregisterBrokerResponse, UpdateFeaturesResponse, WriteTxnMarkersResponse,
 };
 use kafka_protocol::messages::{AlterClientQuotasResponse, ProduceRequest};
@@ -36,6 +38,7 @@ use super::summary::RequestSummary;
 use crate::os::clock;
 use crate::protocol::fetch::FetchResponseFrame;
 use crate::protocol::newer::share_acknowledge::ShareAcknowledgeResponse;
+use crate::protocol::newer::share_offsets::DescribeShareGroupOffsetsResponse;
 use crate::protocol::produce::ProduceResponseFrame;
 use crate::protocol::share_fetch_frame::ShareFetchFrame;
 use crate::protocol::simple_fetch::SimpleFetchResponse;
@@ -71,6 +74,8 @@ macro_rules! without_throttle_time {
 }
 
 with_throttle_time! {
+    AlterShareGroupOffsetsResponse DeleteShareGroupOffsetsResponse DescribeShareGroupOffsetsResponse
+    ShareGroupDescribeResponse ShareGroupHeartbeatResponse
     AlterClientQuotasResponse
     AlterConfigsResponse AlterPartitionReassignmentsResponse AlterReplicaLogDirsResponse
     ApiVersionsResponse ConsumerGroupDescribeResponse ConsumerGroupHeartbeatResponse

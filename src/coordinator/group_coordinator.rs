@@ -14,13 +14,16 @@ use tracing::error;
 use super::group::consumer::subscription::resolve_regexes;
 use super::group::records::{GroupRecord, KEY_STRING_BYTES_MAX};
 use super::group::requests::{
-    DeleteTopicOffsets, Event, GroupSummary, Heartbeat, ListGroups, StoreResolvedRegexes,
-    SummarizeGroups, UnresolvedPatterns,
+    DeleteTopicOffsets, Event, GroupSummary, HEARTBEAT_WAIT_MAX, Heartbeat, ListGroups,
+    ShareHeartbeat, ShareHeartbeatResult, StoreResolvedRegexes, SummarizeGroups,
+    UnresolvedPatterns,
 };
 use super::group::{Effect, GroupMachine, MetadataView, Settings};
 use super::hosted::Hosted;
 use super::journal;
 use super::shards::{ShardOptions, Shards};
+use super::share_changes;
+use super::share_state::Persister;
 use crate::base::{NodeId, TopicId};
 use crate::config::BrokerConfig;
 use crate::config::options::Options;
@@ -30,9 +33,9 @@ use crate::machine::request::Request;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::changes::Changes;
 use crate::metadata::names::GROUP_METADATA_TOPIC;
-use crate::os::random;
 use crate::os::tasks::{self, Tasks};
-use crate::protocol::error::ErrorCode;
+use crate::os::{clock, random};
+use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::records::compress::{Codec, Compression};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
@@ -49,8 +52,17 @@ impl GroupCoordinator {
         options: Arc<Options>,
         replicas: Arc<ReplicaManager>,
         view: Arc<dyn Fn() -> MetadataView + Send + Sync>,
+        persister: Arc<Persister>,
         tasks: Tasks,
     ) -> Self {
+        let retry_ms = options
+            .startup_config()
+            .group_share_initialize_retry_interval_ms;
+        let effect_context = EffectContext {
+            tasks: tasks.clone(),
+            persister,
+            share_change_timeout: Duration::from_millis(u64::try_from(retry_ms).unwrap_or(0)),
+        };
         let shard_options = shard_options(options.startup_config());
         let compression = shard_options.compression;
         let machine_view = view.clone();
@@ -68,7 +80,7 @@ impl GroupCoordinator {
                 );
                 GroupMachine::new(settings)
             }),
-            effect_context: tasks.clone(),
+            effect_context,
             tasks,
             shards: Default::default(),
         };
@@ -109,6 +121,27 @@ impl GroupCoordinator {
             Err(ErrorCode::CoordinatorLoadInProgress) => Ok(()),
             Err(code) => Err(code),
         }
+    }
+
+    /// Handles a heartbeat of a share group member. The response waits a short time for partitions
+    /// that are being initialized, so that the member gets them without a further heartbeat.
+    pub(crate) async fn share_heartbeat(
+        &self,
+        mut request: ShareHeartbeat,
+    ) -> Result<ShareHeartbeatResult, Refusal> {
+        let (group, deadline) = (request.group.clone(), clock::now() + HEARTBEAT_WAIT_MAX);
+        while request.may_wait {
+            let left = deadline.saturating_duration_since(clock::now());
+            if let Ok(answer) = clock::timeout(left, self.send(&group, request.clone())).await
+                && let Some(result) = answer??
+            {
+                return Ok(result);
+            }
+            request.is_repeated = true;
+            request.may_wait = clock::now() < deadline;
+        }
+        let result = self.send(&group, request).await??;
+        Ok(result.ok_or(ErrorCode::UnknownServerError)?)
     }
 
     /// Returns the indexes of `groups`, grouped by their partition of `__consumer_offsets`.
@@ -218,9 +251,18 @@ fn record_fits(partition: &Partition, record: &GroupRecord, compression: Compres
     bytes <= limit
 }
 
+/// What the effects of groups need in order to run.
+#[derive(Clone)]
+pub(crate) struct EffectContext {
+    tasks: Tasks,
+    persister: Arc<Persister>,
+    /// After this time a change of share states counts as failed, and can be repeated.
+    share_change_timeout: Duration,
+}
+
 impl Hosted for GroupMachine {
     type Stored = GroupRecord;
-    type EffectContext = Tasks;
+    type EffectContext = EffectContext;
 
     const TOPIC: &'static str = GROUP_METADATA_TOPIC;
     const CONTENT: &'static str = "groups";
@@ -229,7 +271,8 @@ impl Hosted for GroupMachine {
         self.start_timers(now);
     }
 
-    fn perform(effect: Effect, machine: &WeakHandle<Self>, tasks: &Tasks) {
+    fn perform(effect: Effect, machine: &WeakHandle<Self>, context: &EffectContext) {
+        let tasks = &context.tasks;
         match effect {
             Effect::ResolveRegexes {
                 group,
@@ -238,6 +281,12 @@ impl Hosted for GroupMachine {
             } => {
                 let resolved = resolve_in_background(group, patterns, view, machine.clone());
                 tasks.spawn("topics-of-patterns", resolved);
+            }
+            Effect::ChangeShareStates { group, change } => {
+                let (persister, timeout) =
+                    (context.persister.clone(), context.share_change_timeout);
+                let sent = share_changes::send(group, change, persister, timeout, machine.clone());
+                tasks.spawn_until_stopped("share-states-of-group", sent);
             }
         }
     }

@@ -6,7 +6,9 @@
 //! - `journal`: appends the records of a state machine to its partition.
 //! - `load`: replays a partition into its state machine.
 //! - `group_coordinator`: the coordinator of all groups.
-//! - `group`: consumer groups and their committed offsets, kept in `__consumer_offsets`.
+//! - `share_changes`: passes the changes of share groups to the share coordinator.
+//! - `share_progress`: the start offsets and the lag of share groups.
+//! - `group`: all groups and their committed offsets, kept in `__consumer_offsets`.
 //! - `txn_coordinator`: the coordinator of all transactions.
 //! - `txn`: transactional ids and their transactions, kept in `__transaction_state`.
 //! - `markers`: ends transactions in their partitions.
@@ -28,6 +30,8 @@ mod leaders;
 mod load;
 mod markers;
 pub(crate) mod shards;
+mod share_changes;
+pub(crate) mod share_progress;
 #[allow(dead_code, unused_imports, reason = "TEMPORARY: the callers follow")]
 pub(crate) mod share_settings;
 #[allow(dead_code, unused_imports, reason = "TEMPORARY: the callers follow")]

@@ -56,13 +56,49 @@ fn new_coordinator(
     replicas: &Arc<ReplicaManager>,
     tasks: &Tasks,
 ) -> GroupCoordinator {
+    let persister = new_persister(
+        options,
+        new_share_coordinator(image, options, replicas, tasks),
+    );
     let image = Arc::new(image.clone());
     let view = move || MetadataView {
         image: image.clone(),
         version: 0,
     };
     let (options, replicas) = (options.clone(), replicas.clone());
-    GroupCoordinator::new(NODE_ID, options, replicas, Arc::new(view), tasks.clone())
+    GroupCoordinator::new(
+        NODE_ID,
+        options,
+        replicas,
+        Arc::new(view),
+        persister,
+        tasks.clone(),
+    )
+}
+
+fn new_share_coordinator(
+    image: &MetadataImage,
+    options: &Options,
+    replicas: &Arc<ReplicaManager>,
+    tasks: &Tasks,
+) -> Arc<ShareCoordinator> {
+    let image = Arc::new(image.clone());
+    Arc::new(ShareCoordinator::new(
+        options.startup_config(),
+        replicas.clone(),
+        Arc::new(move || image.clone()),
+        tasks.clone(),
+    ))
+}
+
+/// Creates a persister that cannot create its topic.
+fn new_persister(options: &Options, local: Arc<ShareCoordinator>) -> Arc<Persister> {
+    Arc::new(Persister::new(
+        options.startup_config(),
+        local,
+        &NodeConnector::new("PLAINTEXT", None),
+        Box::new(|| Box::pin(async {})),
+    ))
 }
 
 /// The id of the `n`th topic of a test.
@@ -114,23 +150,12 @@ impl TestGroupNode {
 
     /// Creates a share coordinator that sees only the current metadata image.
     pub(crate) fn new_share_coordinator(&self) -> Arc<ShareCoordinator> {
-        let image = Arc::new(self.image.clone());
-        Arc::new(ShareCoordinator::new(
-            self.options.startup_config(),
-            self.replicas.clone(),
-            Arc::new(move || image.clone()),
-            self.tasks.clone(),
-        ))
+        new_share_coordinator(&self.image, &self.options, &self.replicas, &self.tasks)
     }
 
-    /// Creates a persister with such a coordinator, which cannot create its topic.
+    /// Creates a persister with such a coordinator.
     pub(crate) fn new_persister(&self) -> Arc<Persister> {
-        Arc::new(Persister::new(
-            self.options.startup_config(),
-            self.new_share_coordinator(),
-            &NodeConnector::new("PLAINTEXT", None),
-            Box::new(|| Box::pin(async {})),
-        ))
+        new_persister(&self.options, self.new_share_coordinator())
     }
 
     /// Starts a node with these options. `__consumer_offsets` has one partition.

@@ -11,7 +11,6 @@ use crate::client::{ControllerRoute, NodeConnector};
 use crate::config::BrokerConfig;
 use crate::config::options::Options;
 use crate::config::roles::Roles;
-use crate::coordinator::lag::LagLookup;
 use crate::net::stats::ListenerStats;
 use crate::os::tasks::WorkerPool;
 use crate::quorum::QuorumView;
@@ -37,7 +36,6 @@ pub(crate) struct NodeView {
     /// Set when a broker has registered, before its logs are loaded.
     pub(crate) replicas: SetOnce<Arc<ReplicaManager>>,
     /// Set with the replicas.
-    pub(crate) lag: SetOnce<LagLookup>,
     /// Set after `replicas`. It connects to the inter-broker listeners.
     pub(crate) broker_connector: SetOnce<NodeConnector>,
     /// Set when a broker begins to apply declared resources.
@@ -60,7 +58,6 @@ impl NodeView {
             listeners: Mutex::default(),
             controller_route: SetOnce::default(),
             controller: SetOnce::default(),
-            lag: SetOnce::default(),
             replicas: SetOnce::default(),
             broker_connector: SetOnce::default(),
             applies_resources: SetOnce::default(),

@@ -85,7 +85,6 @@ impl Broker {
             brokers.clone(),
             newest_image.clone(),
         );
-        node.view.lag.set(lag);
         let listener_tasks = Tasks::new();
         let common = node.services(node.applied.subscribe(), &listener_tasks);
         let share_states = Arc::new(ShareCoordinator::new(
@@ -113,7 +112,7 @@ impl Broker {
             dead_letters.clone(),
             node.tasks.clone(),
         );
-        let groups = new_group_coordinator(node, &replicas);
+        let groups = new_group_coordinator(node, &replicas, persister.clone());
         let transactions = Arc::new(TxnCoordinator::new(
             config,
             replicas.clone(),
@@ -184,6 +183,7 @@ impl Broker {
             persister,
             dead_letters,
             shares,
+            lag,
             producer_ids: Default::default(),
             reachability: Default::default(),
             creation_failures: Default::default(),
@@ -271,6 +271,7 @@ impl Broker {
 fn new_group_coordinator(
     node: &NodeParts,
     replicas: &Arc<ReplicaManager>,
+    persister: Arc<Persister>,
 ) -> Arc<GroupCoordinator> {
     let applied = node.applied.subscribe();
     let metadata = Arc::new(move || {
@@ -285,6 +286,7 @@ fn new_group_coordinator(
         node.options.clone(),
         replicas.clone(),
         metadata,
+        persister,
         node.tasks.clone(),
     ))
 }

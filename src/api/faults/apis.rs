@@ -66,6 +66,7 @@ whole! {
     PushTelemetryRequest;
     RemoveRaftVoterRequest;
     RenewDelegationTokenRequest;
+    ShareGroupHeartbeatRequest [Group] |it| Part::of_group(&it.group_id);
     SyncGroupRequest [Group] |it| Part::of_group(&it.group_id);
     UnregisterBrokerRequest;
     UpdateFeaturesRequest;
@@ -106,6 +107,7 @@ by_item! {
         |it| Part::of_transaction(it);
     IncrementalAlterConfigsRequest TOPICS_OR_GROUPS, resources => responses,
         |it| resource_part(it.resource_type, &it.resource_name);
+    ShareGroupDescribeRequest &[&[Group]], group_ids => groups, |it| Part::of_group(it);
 }
 
 /// Requests with `topics`, whose partitions have one result each. A row has the part above the

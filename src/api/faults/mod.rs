@@ -9,7 +9,7 @@
 //! - `intercept`: executes a request under the rules.
 //! - `any_api`: requests and responses behind one type each.
 //! - `injection`: how an error enters a response.
-//! - `apis`, `fetch`, `metadata`, `offsets`, `share`: the place of an error in each API.
+//! - `apis`, `fetch`, `metadata`, `offsets`, `share`, `share_offsets`: the place of an error in each API.
 
 mod any_api;
 mod apis;
@@ -23,6 +23,7 @@ mod offsets;
 pub(crate) mod rule;
 pub(crate) mod selection;
 mod share;
+mod share_offsets;
 pub(crate) mod table;
 
 pub(super) use self::any_api::{ClientApi, decode};

@@ -37,8 +37,8 @@ use crate::api::context::RequestContext;
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::{specific_error_message, to_arc_str, to_str_bytes};
 use crate::coordinator::group::requests::{
-    DeleteGroups, DescribeGroups, DescribedGroup, Heartbeat, JoinGroup, JoinResult, LeaveGroup,
-    LeavingMember, ListGroups, SyncGroup, SyncResult,
+    DeleteGroups, DeleteShareGroup, DescribeGroups, DescribedGroup, Heartbeat, JoinGroup,
+    JoinResult, LeaveGroup, LeavingMember, ListGroups, SyncGroup, SyncResult,
 };
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::acl::{Operation, Resource};
@@ -353,7 +353,7 @@ impl Refuse for DeleteGroupsRequest {
     }
 }
 
-/// Deletes groups without members, and their committed offsets.
+/// Deletes groups without members, with their committed offsets or share states.
 pub(in crate::api) async fn delete(
     ctx: RequestContext,
     request: Arc<DeleteGroupsRequest>,
@@ -363,7 +363,13 @@ pub(in crate::api) async fn delete(
     let refused = refused.into_iter();
     let refused = refused.map(|(group, code)| deletion_result(group, Err(code)));
     let delete = |groups| DeleteGroups { groups };
-    let deleted = ctx.send_to_groups(&groups, delete).await;
+    let mut deleted = ctx.send_to_groups(&groups, delete).await;
+    for (id, result) in groups.iter().zip(&mut deleted) {
+        if *result == Ok(Err(ErrorCode::OperationNotAttempted)) {
+            let group = to_arc_str(id);
+            *result = ctx.broker.groups.send(id, DeleteShareGroup { group }).await;
+        }
+    }
     let changes = groups.iter().zip(&deleted);
     let changes = changes.filter(|(_, result)| matches!(result, Ok(Ok(()))));
     ctx.requester()

@@ -22,6 +22,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
+use super::described::{authorize_assigned_topics, describe_groups};
 use crate::api::context::RequestContext;
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::{specific_error_message, to_arc_str, to_str_bytes, topic_name};
@@ -111,44 +112,25 @@ pub(in crate::api) async fn describe(
     request: Arc<ConsumerGroupDescribeRequest>,
 ) -> Result<Reply<ConsumerGroupDescribeResponse>, Refusal> {
     check_protocol_enabled(&ctx)?;
-    let (ids, refused) = ctx.authorize_groups(Operation::Describe, &request.group_ids);
-    let refused = refused.iter();
-    let refused = refused.map(|(id, code)| refused_group(id, &(*code).into()));
     let describe = |groups| DescribeConsumerGroups { groups };
-    let described = ctx.send_to_groups(&ids, describe).await;
-    let described = ids.iter().zip(described).map(|(id, described)| {
-        let described = match id.is_empty() {
-            true => Err(ErrorCode::InvalidGroupId.into()),
-            false => described.map_err(Refusal::from_code).and_then(|it| it),
-        };
-        match described {
-            Err(refusal) => refused_group(id, &refusal),
-            Ok(group) if !has_visible_topics(&ctx, &group) => {
-                let message = "The group has described topic(s) that the client is not authorized \
-                               to describe.";
-                refused_group(
-                    id,
-                    &Refusal::new(ErrorCode::TopicAuthorizationFailed, message),
-                )
-            }
+    let described = describe_groups(&ctx, &request.group_ids, describe).await;
+    let described = described.into_iter().map(|(id, described)| {
+        let visible = described.and_then(|group| {
+            let members = group.members.iter();
+            let topics = members.flat_map(|it| it.assigned.keys().chain(it.target.keys()));
+            authorize_assigned_topics(&ctx, topics).map(|()| described_group(&ctx, &id, &group))
+        });
+        match visible {
+            Err(refusal) => refused_group(&id, &refusal),
             Ok(group) => {
                 let requested = request.include_authorized_operations;
-                let operations = ctx.operations_if(requested, Resource::Group(id));
-                described_group(&ctx, id, &group).with_authorized_operations(operations)
+                group.with_authorized_operations(ctx.operations_if(requested, Resource::Group(&id)))
             }
         }
     });
     Ok(ConsumerGroupDescribeResponse::default()
-        .with_groups(refused.chain(described).collect())
+        .with_groups(described.collect())
         .into())
-}
-
-/// Whether the client may see all topics that are assigned to the members of a group.
-fn has_visible_topics(ctx: &RequestContext, group: &DescribedConsumerGroup) -> bool {
-    let members = group.members.iter();
-    let ids = members.flat_map(|it| it.assigned.keys().chain(it.target.keys()));
-    let mut topics = ids.filter_map(|id| ctx.image().topics.topic_by_id(*id));
-    topics.all(|topic| ctx.may(Operation::Describe, Resource::Topic(&topic.name)))
 }
 
 fn refused_group(id: &GroupId, refusal: &Refusal) -> DescribedGroup {

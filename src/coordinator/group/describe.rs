@@ -29,10 +29,8 @@ impl GroupMachine {
 
     pub(super) fn summarize(&self) -> Vec<GroupSummary> {
         let summaries = self.groups.iter().map(|(id, group)| {
-            let (members, epoch) = match group {
-                Group::Classic(group) => (group.members.len(), group.generation),
-                Group::Consumer(group) => (group.members.len(), group.epoch),
-            };
+            let (members, epoch) = group.size_and_epoch();
+            let share = self.share(id).map(|it| it.partitions.initialized.clone());
             let topics = self.offsets.committed.get(id).into_iter().flatten();
             let offsets = topics.flat_map(|(topic, partitions)| {
                 let partitions = partitions.iter();
@@ -47,6 +45,7 @@ impl GroupMachine {
                 members,
                 epoch,
                 offsets: offsets.collect(),
+                share_partitions: share.unwrap_or_default(),
             }
         });
         summaries.collect()
@@ -62,7 +61,9 @@ impl GroupMachine {
     fn describe_group(&self, id: &Arc<str>) -> Result<DescribedGroup, Refusal> {
         let words = match self.groups.get(id) {
             Some(Group::Classic(group)) => return Ok(group.describe()),
-            Some(Group::Consumer(_)) => format!("Group {id} is not a classic group."),
+            Some(Group::Consumer(_) | Group::Share(_)) => {
+                format!("Group {id} is not a classic group.")
+            }
             None => format!("Group {id} not found."),
         };
         Err(Refusal::new(ErrorCode::GroupIdNotFound, words))
@@ -82,6 +83,9 @@ impl GroupMachine {
         let group = self.groups.get(id).ok_or(ErrorCode::GroupIdNotFound)?;
         if !group.is_empty() {
             return Err(ErrorCode::NonEmptyGroup);
+        }
+        if matches!(group, Group::Share(_)) {
+            return Err(ErrorCode::OperationNotAttempted);
         }
         self.delete_all_offsets(ctx, id);
         ctx.write_all(group.tombstones());

@@ -6,7 +6,7 @@ use std::time::Instant;
 use super::machine::{
     Deadline, Effect, EventContext, GroupMachine, JournalEntry, TIMER_RETRY_DELAY, member_deadlines,
 };
-use super::records::GroupRecord;
+use super::records::{GroupRecord, consumer_records, share_records};
 use super::requests::{Answer, DeleteTopicOffsets, Event};
 use super::state::rebalance::Reason;
 use crate::machine::{Machine, Now, Outcome, RequestId};
@@ -89,6 +89,7 @@ impl GroupMachine {
         let mut ctx = EventContext::new(now);
         self.finish_loading_classic_groups(&mut ctx);
         self.finish_loading_consumer_groups(&ctx);
+        self.finish_loading_share_groups(&ctx);
         if !self.groups.is_empty() {
             self.schedule_offset_expiration(now.instant);
         }
@@ -98,6 +99,9 @@ impl GroupMachine {
     fn expire(&mut self, ctx: &mut EventContext, deadline: Deadline) {
         match deadline {
             Deadline::Session(group, member) => self.expire_session(ctx, &group, &member),
+            Deadline::ShareSession(group, member) => {
+                self.remove_share_member(ctx, &group, &member, Reason::SessionExpired);
+            }
             Deadline::Join(group) => self.expire_join_phase(ctx, &group),
             Deadline::Sync(group) => self.expire_sync_phase(ctx, &group),
             Deadline::OffsetExpiry => self.expire_offsets(ctx),
@@ -175,6 +179,30 @@ impl GroupMachine {
                 self.store_regexes(ctx, req);
                 Answer::StoreResolvedRegexes(())
             }
+            Event::ShareHeartbeat(req) => {
+                self.share_heartbeat(ctx, request_id, &req);
+                return None;
+            }
+            Event::DescribeShareGroups(req) => {
+                Answer::DescribeShareGroups(self.describe_share_groups(&req))
+            }
+            Event::ListSharePartitions(req) => {
+                let group = self.share(&req.group);
+                Answer::ListSharePartitions(group.map(|it| it.partitions.initialized.clone()))
+            }
+            Event::AlterShareOffsets(req) => {
+                Answer::AlterShareOffsets(self.alter_share_offsets(ctx, request_id, &req)?)
+            }
+            Event::DeleteShareOffsets(req) => {
+                Answer::DeleteShareOffsets(self.delete_share_offsets(ctx, request_id, &req)?)
+            }
+            Event::DeleteShareGroup(req) => {
+                Answer::DeleteShareGroup(self.delete_share_group(ctx, request_id, &req)?)
+            }
+            Event::FinishShareChange(req) => {
+                self.finish_share_change(ctx, req);
+                Answer::FinishShareChange(())
+            }
             Event::ExpireOffsets(_) => {
                 self.expire_offsets(ctx);
                 Answer::ExpireOffsets(())
@@ -192,13 +220,8 @@ impl GroupMachine {
             GroupRecord::GroupMetadata(key, value) => {
                 self.replay_classic(&key.group, value.as_ref());
             }
-            GroupRecord::ConsumerGroupMetadata(..)
-            | GroupRecord::ConsumerGroupPartitionMetadata(..)
-            | GroupRecord::ConsumerGroupMemberMetadata(..)
-            | GroupRecord::ConsumerGroupTargetAssignmentMetadata(..)
-            | GroupRecord::ConsumerGroupTargetAssignmentMember(..)
-            | GroupRecord::ConsumerGroupCurrentMemberAssignment(..)
-            | GroupRecord::ConsumerGroupRegularExpression(..) => self.replay_consumer(record),
+            share_records!() => self.replay_share(record),
+            consumer_records!() => self.replay_consumer(record),
         }
     }
 }

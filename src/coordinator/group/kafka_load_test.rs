@@ -12,7 +12,7 @@ use super::machine::JournalEntry;
 use super::modern::members::LEAVE_GROUP_EPOCH;
 use super::records::{
     ClassicMember, ConsumerGroupCurrentMemberAssignmentValue, GroupMetadataValue, GroupRecord,
-    TopicPartitions,
+    TopicPartitions, consumer_records, share_records,
 };
 use super::scenario::new_group;
 use crate::base::TopicId;
@@ -38,9 +38,40 @@ pub(super) fn assert_kafka_loads(entries: &[JournalEntry]) {
 fn replay_like_kafka(records: &[&GroupRecord], how: &str) {
     let mut groups = KafkaGroups::default();
     for record in records {
-        if let Err(why) = groups.replay(record) {
+        if let Err(why) = groups.replay(&as_consumer_record(record)) {
             panic!("Kafka does not load the log {how}: {why}, at {record:?}");
         }
+    }
+}
+
+/// Kafka checks the records of share groups like those of consumer groups, except for the owners of
+/// partitions.
+fn as_consumer_record(record: &GroupRecord) -> GroupRecord {
+    fn blank<T: Default, U>(value: Option<U>) -> Option<T> {
+        value.map(|_| T::default())
+    }
+    match record.clone() {
+        GroupRecord::ShareGroupMemberMetadata(key, value) => {
+            GroupRecord::ConsumerGroupMemberMetadata(key, blank(value))
+        }
+        GroupRecord::ShareGroupMetadata(key, value) => {
+            GroupRecord::ConsumerGroupMetadata(key, blank(value))
+        }
+        GroupRecord::ShareGroupTargetAssignmentMetadata(key, value) => {
+            GroupRecord::ConsumerGroupTargetAssignmentMetadata(key, blank(value))
+        }
+        GroupRecord::ShareGroupTargetAssignmentMember(key, value) => {
+            GroupRecord::ConsumerGroupTargetAssignmentMember(key, blank(value))
+        }
+        GroupRecord::ShareGroupCurrentMemberAssignment(key, value) => {
+            GroupRecord::ConsumerGroupCurrentMemberAssignment(key, blank(value))
+        }
+        GroupRecord::ShareGroupStatePartitionMetadata(key, value) => {
+            GroupRecord::ConsumerGroupPartitionMetadata(key, blank(value))
+        }
+        other @ (GroupRecord::OffsetCommit(..)
+        | GroupRecord::GroupMetadata(..)
+        | consumer_records!()) => other,
     }
 }
 
@@ -148,7 +179,8 @@ impl KafkaGroups {
             | GroupRecord::ConsumerGroupPartitionMetadata(..)
             | GroupRecord::ConsumerGroupRegularExpression(..)
             | GroupRecord::OffsetCommit(..)
-            | GroupRecord::GroupMetadata(..) => {}
+            | GroupRecord::GroupMetadata(..)
+            | share_records!() => {}
         }
         Ok(())
     }

@@ -14,6 +14,7 @@ use crate::base::timers::Timers;
 use crate::base::{FastMap, TopicId, Uuid};
 use crate::config::options::Options;
 use crate::coordinator::entry;
+use crate::coordinator::share_state::{InitializeState, SharePartitionKey};
 use crate::machine::{Now, Outcome, RequestId};
 use crate::metadata::image::MetadataImage;
 use crate::protocol::error::{ErrorCode, Refusal};
@@ -68,6 +69,8 @@ pub(super) enum Deadline {
     MemberJoin(Arc<str>, Arc<str>),
     /// A classic member of a consumer group does not sync after joining.
     MemberSync(Arc<str>, Arc<str>),
+    /// A share group member sends no heartbeat.
+    ShareSession(Arc<str>, Arc<str>),
     /// The join phase of a classic rebalance ends.
     Join(Arc<str>),
     /// The sync phase of a classic rebalance ends.
@@ -82,14 +85,18 @@ pub(super) enum Deadline {
 pub(crate) type JournalEntry = entry::JournalEntry<GroupRecord>;
 
 impl Deadline {
-    /// The group id and member id of a member timeout.
+    /// The group id and member id of a timeout in a classic group or a consumer group.
     pub(super) fn member(&self) -> Option<(&Arc<str>, &Arc<str>)> {
         match self {
             Self::Session(group, member)
             | Self::Revocation(group, member)
             | Self::MemberJoin(group, member)
             | Self::MemberSync(group, member) => Some((group, member)),
-            Self::Join(_) | Self::Sync(_) | Self::OffsetExpiry | Self::OffsetRemoval => None,
+            Self::ShareSession(..)
+            | Self::Join(_)
+            | Self::Sync(_)
+            | Self::OffsetExpiry
+            | Self::OffsetRemoval => None,
         }
     }
 }
@@ -113,6 +120,27 @@ pub(crate) enum Effect {
         patterns: UnresolvedPatterns,
         view: MetadataView,
     },
+    /// Sends a change to the share coordinator, and then `FinishShareChange`.
+    ChangeShareStates {
+        group: Arc<str>,
+        change: StateChange,
+    },
+}
+
+/// A change of the states that the share coordinator stores for one group.
+#[derive(Clone, Debug)]
+pub(crate) enum StateChange {
+    Initialize(Vec<InitializeState>),
+    Delete(Vec<SharePartitionKey>),
+}
+
+impl StateChange {
+    pub(crate) fn keys(&self) -> Vec<SharePartitionKey> {
+        match self {
+            Self::Initialize(states) => states.iter().map(|it| it.key.clone()).collect(),
+            Self::Delete(keys) => keys.clone(),
+        }
+    }
 }
 
 /// The current time and the outcome so far of the event that is being handled.

@@ -7,7 +7,8 @@
 //! - `events`: passes requests, records and expired timers to their handlers.
 //! - `classic`: groups with the classic protocol.
 //! - `consumer`: groups with the consumer protocol, and the migration between both protocols.
-//! - `modern`: the parts of consumer groups that other types of groups have in Kafka too.
+//! - `share`: share groups, whose members may have the same partitions.
+//! - `modern`: what consumer groups and share groups have in common.
 //! - `offsets`: commits, fetches, deletes and expires offsets.
 //! - `describe`: lists, describes and deletes groups.
 //! - `rebalance_log`: logs each rebalance with its reason and duration.
@@ -34,6 +35,7 @@ mod refusal_test;
 pub(crate) mod requests;
 #[cfg(test)]
 pub(super) mod scenario;
+mod share;
 mod state;
 
-pub(crate) use self::machine::{Effect, GroupMachine, MetadataView, Settings};
+pub(crate) use self::machine::{Effect, GroupMachine, MetadataView, Settings, StateChange};

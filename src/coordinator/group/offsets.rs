@@ -237,6 +237,8 @@ impl GroupMachine {
         for (group, name, partition) in deleted {
             ctx.write(tombstone(group, name, partition));
         }
+        let ids: BTreeSet<_> = req.topics.iter().map(|(_, id)| *id).collect();
+        self.remove_share_topics(ctx, |id| ids.contains(&id));
         ctx.outcome.is_divisible = true;
         self.after_append(ctx, move |machine, ctx, appended| {
             if appended.is_err() {
@@ -257,7 +259,8 @@ impl GroupMachine {
         self.timers.set(Deadline::OffsetExpiry, now + interval);
     }
 
-    /// Deletes expired offsets, and groups that have neither members nor offsets.
+    /// Deletes expired offsets, and groups that have neither members nor offsets. Share groups
+    /// never expire.
     pub(super) fn expire_offsets(&mut self, ctx: &mut EventContext) {
         ctx.outcome.is_divisible = true;
         let keep_ms = i64::from(self.config().offsets_retention_minutes) * 60_000;
@@ -278,10 +281,11 @@ impl GroupMachine {
                     }
                 }
             }
-            if !keeps_any && group.is_empty() {
+            if !keeps_any && group.is_empty() && self.share(id).is_none() {
                 ctx.write_all(group.tombstones());
             }
         }
+        self.clean_up_share_groups(ctx);
         if !self.groups.is_empty() {
             self.schedule_offset_expiration(ctx.now.instant);
         }

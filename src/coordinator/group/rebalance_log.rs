@@ -1,4 +1,4 @@
-//! Logs the rebalances of groups of both protocols.
+//! Logs the rebalances of groups of all types.
 //!
 //! A rebalance begins with its first cause, and ends when the group is stable or empty. It has one
 //! line at each end; further causes are counted for the last line, and logged at the level debug.
@@ -24,6 +24,7 @@ impl GroupMachine {
         let client = self.groups.get(group).and_then(|group| match group {
             Group::Classic(group) => Some(&group.members.get(member)?.client),
             Group::Consumer(group) => Some(&group.members.get(member)?.client),
+            Group::Share(group) => Some(&group.members.get(member)?.client),
         });
         Cause {
             member: Some(member.clone()),
@@ -190,10 +191,7 @@ pub(super) fn log_static_replacement(group: &str, member: &str) {
 }
 
 fn log_progress(rebalance: &Rebalance, message: &str, id: &str, group: &Group, now: Instant) {
-    let (members, generation) = match group {
-        Group::Classic(group) => (group.members.len(), group.generation),
-        Group::Consumer(group) => (group.members.len(), group.epoch),
-    };
+    let (members, generation) = group.size_and_epoch();
     info!(
         group = id,
         protocol = group.kind(),

@@ -122,11 +122,50 @@ records! {
     /// The current assignment of a member.
     8 ConsumerGroupCurrentMemberAssignment(MemberKey, ConsumerGroupCurrentMemberAssignmentValue)
         0..=0;
+    /// The subscription and client data of a share group member.
+    10 ShareGroupMemberMetadata(MemberKey, ShareGroupMemberMetadataValue) 0..=0;
+    /// The epoch of a share group.
+    11 ShareGroupMetadata(GroupKey, ShareGroupMetadataValue) 0..=0;
+    /// The epoch and the time of the target assignment of a share group.
+    12 ShareGroupTargetAssignmentMetadata(GroupKey, ShareGroupTargetAssignmentMetadataValue) 0..=0;
+    /// The target assignment of a share group member.
+    13 ShareGroupTargetAssignmentMember(MemberKey, ShareGroupTargetAssignmentMemberValue) 0..=0;
+    /// The current assignment of a share group member.
+    14 ShareGroupCurrentMemberAssignment(MemberKey, ShareGroupCurrentMemberAssignmentValue) 0..=0;
+    /// The partitions for which a share group has a state at the share coordinator.
+    15 ShareGroupStatePartitionMetadata(GroupKey, ShareGroupStatePartitionMetadataValue) 0..=0;
     /// The topics that a regular expression of a consumer group resolved to.
     16 ConsumerGroupRegularExpression(
         ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue
     ) 0..=0;
 }
+
+/// The pattern for all records of consumer groups.
+macro_rules! consumer_records {
+    () => {
+        GroupRecord::ConsumerGroupMetadata(..)
+            | GroupRecord::ConsumerGroupPartitionMetadata(..)
+            | GroupRecord::ConsumerGroupMemberMetadata(..)
+            | GroupRecord::ConsumerGroupTargetAssignmentMetadata(..)
+            | GroupRecord::ConsumerGroupTargetAssignmentMember(..)
+            | GroupRecord::ConsumerGroupCurrentMemberAssignment(..)
+            | GroupRecord::ConsumerGroupRegularExpression(..)
+    };
+}
+
+/// The pattern for all records of share groups.
+macro_rules! share_records {
+    () => {
+        GroupRecord::ShareGroupMemberMetadata(..)
+            | GroupRecord::ShareGroupMetadata(..)
+            | GroupRecord::ShareGroupTargetAssignmentMetadata(..)
+            | GroupRecord::ShareGroupTargetAssignmentMember(..)
+            | GroupRecord::ShareGroupCurrentMemberAssignment(..)
+            | GroupRecord::ShareGroupStatePartitionMetadata(..)
+    };
+}
+
+pub(super) use {consumer_records, share_records};
 
 impl StoredRecord for GroupRecord {
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, Malformed> {
@@ -160,13 +199,7 @@ impl GroupRecord {
             Self::OffsetCommit(_, Some(value)) if value.expire_timestamp != NO_EXPIRY => 1,
             Self::OffsetCommit(..) => 4,
             Self::GroupMetadata(..) => 3,
-            Self::ConsumerGroupMetadata(..)
-            | Self::ConsumerGroupPartitionMetadata(..)
-            | Self::ConsumerGroupMemberMetadata(..)
-            | Self::ConsumerGroupTargetAssignmentMetadata(..)
-            | Self::ConsumerGroupTargetAssignmentMember(..)
-            | Self::ConsumerGroupCurrentMemberAssignment(..)
-            | Self::ConsumerGroupRegularExpression(..) => 0,
+            consumer_records!() | share_records!() => 0,
         }
     }
 }
@@ -314,6 +347,57 @@ message! {
     }
 }
 
+message! {
+    pub(crate) struct ShareGroupMemberMetadataValue {
+        rack_id: Option<Arc<str>>,
+        client_id: Arc<str>,
+        client_host: Arc<str>,
+        subscribed_topic_names: Vec<Arc<str>>,
+    }
+
+    /// The epoch of a share group and the hash of its topics at that epoch.
+    pub(crate) struct ShareGroupMetadataValue {
+        epoch: i32,
+        metadata_hash: i64,
+    }
+
+    /// Kafka 4.1 ignores the timestamp.
+    pub(crate) struct ShareGroupTargetAssignmentMetadataValue {
+        assignment_epoch: i32,
+    } tagged {
+        0 assignment_timestamp: i64,
+    }
+
+    pub(crate) struct ShareGroupTargetAssignmentMemberValue {
+        topic_partitions: Vec<TopicPartitions>,
+    }
+
+    /// The state is always 0, for stable.
+    pub(crate) struct ShareGroupCurrentMemberAssignmentValue {
+        member_epoch: i32,
+        previous_member_epoch: i32,
+        state: i8,
+        assigned_partitions: Vec<TopicPartitions>,
+    }
+
+    pub(crate) struct ShareGroupStatePartitionMetadataValue {
+        initializing_topics: Vec<TopicPartitionsInfo>,
+        initialized_topics: Vec<TopicPartitionsInfo>,
+        deleting_topics: Vec<TopicInfo>,
+    }
+
+    pub(crate) struct TopicPartitionsInfo {
+        topic_id: TopicId = TopicId::ZERO,
+        topic_name: Arc<str>,
+        partitions: Vec<i32>,
+    }
+
+    pub(crate) struct TopicInfo {
+        topic_id: TopicId = TopicId::ZERO,
+        topic_name: Arc<str>,
+    }
+}
+
 /// A nullable struct in a tagged field. The first byte encodes whether the struct is present.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Nullable<T>(pub(crate) Option<T>);
@@ -346,8 +430,8 @@ mod tests {
 
     use super::*;
 
-    /// Records encoded by Kafka 4.1.2. Each line has the class, record type, version and the bytes
-    /// in hex.
+    /// Records encoded by Kafka 4.1.2, and those of share groups by 4.4.0. Each line has the class,
+    /// record type, version and the bytes in hex.
     const SAMPLES: &str = include_str!("testdata/records.txt");
 
     fn unhex(line: &str) -> Vec<u8> {
@@ -413,7 +497,7 @@ mod tests {
             assert_eq!(written, value, "{record:?} version {version}");
             seen.insert(kind);
         }
-        assert_eq!(seen.len(), 10);
+        assert_eq!(seen.len(), 16);
     }
 
     #[test]

@@ -61,6 +61,11 @@ impl ReplayableMachine for GroupMachine {
             Group::Classic(group) if group.has_no_record => None,
             Group::Classic(group) => Some(format!("{id}: {:?}", group.last_record)),
             Group::Consumer(group) => Some(format!("{id}: {}", group.describe_durable_state())),
+            Group::Share(group) => {
+                let mut durable = group.clone();
+                durable.activity = Default::default();
+                Some(format!("{durable:?}"))
+            }
         });
         let offsets = self.offsets.describe_durable_state();
         groups.chain(offsets).collect()

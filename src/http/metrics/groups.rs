@@ -8,11 +8,11 @@ use super::busiest::Laggards;
 use super::caps::Caps;
 use super::exposition::{Exposition, LabelValue, Sample};
 use super::lag::{Lag, LagHistory};
+use super::share_groups::ShareOffsets;
 use super::table::Metric;
+use crate::api::context::BrokerServices;
 use crate::base::TopicPartition;
 use crate::coordinator::group::requests::GroupSummary;
-use crate::coordinator::group_coordinator::GroupCoordinator;
-use crate::coordinator::lag::LagLookup;
 
 /// When lags compete for a place, a second counts as this many records.
 const RECORDS_PER_SECOND: f64 = 100.0;
@@ -39,10 +39,10 @@ impl GroupMetrics {
     pub(super) async fn collect(
         &mut self,
         out: &mut Exposition,
-        (coordinator, lookup): (&GroupCoordinator, &LagLookup),
+        broker: &BrokerServices,
         caps: Caps,
     ) {
-        let (mut summaries, unavailable) = coordinator.summaries().await;
+        let (mut summaries, unavailable) = broker.groups.summaries().await;
         out.set(Metric::UnavailableGroupPartitions, unavailable);
         count_groups(out, &summaries);
         summaries.sort_unstable_by(|a, b| a.group.cmp(&b.group));
@@ -50,9 +50,11 @@ impl GroupMetrics {
             // A negative offset stands for none.
             summary.offsets.retain(|(_, offset)| *offset >= 0);
         }
-        let lags = self.lags.lags(&summaries, lookup).await;
+        let shares = ShareOffsets::add_to(&mut summaries, broker).await;
+        let mut lags = self.lags.lags(&summaries, &broker.lag).await;
+        shares.subtract_finished(&summaries, &mut lags);
         let unknown = lags.iter().flatten().filter(|it| it.records.is_none());
-        out.set(Metric::UnknownLags, unknown.count());
+        out.set(Metric::UnknownLags, unknown.count() + shares.unknown);
         let commit_count: usize = lags.iter().map(Vec::len).sum();
 
         out.omit("groups", summaries.len().saturating_sub(caps.groups));
@@ -142,6 +144,10 @@ impl ListedGroup {
             (Metric::GroupMembers, self.summary.members.value()),
             (Metric::GroupEpoch, self.summary.epoch.value()),
         ];
+        if !self.summary.share_partitions.is_empty() {
+            // The start offsets of this share group could not be read.
+            return out.add_all(&[&self.label], &samples);
+        }
         samples.extend(total_records(&self.lags).map(|total| (Metric::GroupLag, total.value())));
         // The largest known age is a lower bound. A bound of zero would look like a healthy group.
         let oldest = self

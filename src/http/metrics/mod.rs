@@ -17,6 +17,7 @@
 //! - `lag`: how far they are behind.
 //! - `share_state`: the share coordinator and dead letters.
 //! - `share_partitions`: share sessions, and the records in flight.
+//! - `share_groups`: the offsets of share groups.
 //! - `storage`: directories and compaction.
 //! - `quorum`: the quorum and the controller.
 //! - `process`: the program and its process.
@@ -34,6 +35,7 @@ mod recent;
 mod replicas;
 mod requests;
 mod scraper;
+mod share_groups;
 mod share_partitions;
 mod share_state;
 mod storage;

@@ -66,13 +66,11 @@ impl Scraper {
 
 impl History {
     async fn ask_coordinators(&mut self, out: &mut Exposition, node: &NodeView) {
-        let (Some(broker), Some(lookup)) = (node.broker.get(), node.lag.get()) else {
+        let Some(broker) = node.broker.get() else {
             return;
         };
         let caps = Caps::from_options(&broker.node.options.current().config);
-        self.groups
-            .collect(out, (&broker.groups, lookup), caps)
-            .await;
+        self.groups.collect(out, broker, caps).await;
         for (state, count) in broker.transactions.count_by_state().await {
             out.add(Metric::TransactionalIds, &[&state.into()], count);
         }

@@ -147,9 +147,9 @@ metrics! {
         DroppedClientValues: Counter "barnabas_client_metrics_dropped_values_total";
     }
     "Groups" {
-        /// Offset that a group has committed.
+        /// Offset that a group has committed, or start offset of a share group.
         CommittedOffset: Gauge "kafka_consumergroup_current_offset" [consumergroup, topic, partition];
-        /// High watermark minus that offset.
+        /// High watermark minus that offset, and minus the later records that a share group has finished.
         Lag: Gauge "kafka_consumergroup_lag" [consumergroup, topic, partition];
         /// Age of the first record that the group has not committed; 0 if there is none.
         LagSeconds: Gauge "barnabas_consumergroup_lag_seconds" [consumergroup, topic, partition];
@@ -159,7 +159,8 @@ metrics! {
         GroupLag: Gauge "barnabas_consumergroup_total_lag" [consumergroup];
         /// Largest known lag in seconds among all partitions of a group.
         GroupLagSeconds: Gauge "barnabas_consumergroup_max_lag_seconds" [consumergroup];
-        /// Committed offsets without a lag, because the leader of their partition does not respond.
+        /// Committed offsets without a lag, because the leader of their partition or their share
+        /// coordinator does not respond.
         UnknownLags: Gauge "barnabas_consumergroup_unknown_lags";
         /// Partitions of __consumer_offsets whose groups are missing here, because they are being loaded,
         /// cannot be loaded or do not respond.

@@ -6,6 +6,7 @@ use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
 use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::quotas::alteration;
+use protocol_tests::share::start_offset_and_lag;
 use protocol_tests::share::{call_acknowledge, call_fetch};
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
 use protocol_tests::wire::{
@@ -44,6 +45,7 @@ fn every_listed_api_version_gets_a_valid_response() {
     add_classic_group_requests(&mut requests);
     add_consumer_group_requests(&mut requests);
     add_share_session_requests(&mut requests);
+    add_share_group_requests(&mut requests);
     add_offset_requests(&mut requests);
     let producer = TransactionalProducer::init(&mut client, "writer", TransactionVersion::V1);
     add_transaction_requests(&mut requests, producer.id);
@@ -352,6 +354,30 @@ fn add_consumer_group_requests(requests: &mut RequestsByApi) {
         ConsumerGroupDescribeRequest::default()
             .with_group_ids(vec![member_of, group_id("nobody")])
             .with_include_authorized_operations(true)
+    });
+}
+
+fn add_share_group_requests(requests: &mut RequestsByApi) {
+    add_request(requests, 1, |_| {
+        ShareGroupHeartbeatRequest::default()
+            .with_group_id(group_id("queue"))
+            .with_member_id(str_bytes("member"))
+            .with_subscribed_topic_names(Some(vec![topic_name("t")]))
+    });
+    add_request(requests, 1, |_| {
+        ShareGroupDescribeRequest::default().with_group_ids(vec![group_id("queue"), group_id("x")])
+    });
+    let describe_offsets = |client: &mut Connection, version| match version {
+        0 => drop(client.call(0, &DescribeShareGroupOffsetsRequest::default())),
+        _ => assert!(start_offset_and_lag(client, "queue", ("t", 0)).is_some()),
+    };
+    let key = DescribeShareGroupOffsetsRequest::KEY;
+    requests.insert(key, (0, Box::new(describe_offsets)));
+    add_request(requests, 0, |_| {
+        AlterShareGroupOffsetsRequest::default().with_group_id(group_id("queue"))
+    });
+    add_request(requests, 0, |_| {
+        DeleteShareGroupOffsetsRequest::default().with_group_id(group_id("queue"))
     });
 }
 

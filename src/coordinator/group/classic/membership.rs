@@ -35,6 +35,9 @@ impl GroupMachine {
         if let Err(error) = self.check_join(&req) {
             return ctx.refuse_join(request_id, error, &req.member);
         }
+        if self.share(&req.group).is_some() {
+            return ctx.refuse_join(request_id, ErrorCode::InconsistentGroupProtocol, "");
+        }
         if let Some(group) = self.consumer(&req.group) {
             if !group.members.is_empty() {
                 return self.join_consumer(ctx, request_id, &req);
@@ -92,7 +95,7 @@ impl GroupMachine {
             {
                 Err(ErrorCode::InconsistentGroupProtocol)
             }
-            Some(Group::Classic(_) | Group::Consumer(_)) | None => Ok(()),
+            Some(Group::Classic(_) | Group::Consumer(_) | Group::Share(_)) | None => Ok(()),
         }
     }
 
@@ -424,7 +427,7 @@ impl GroupMachine {
     pub(in crate::coordinator::group) fn classic(&mut self, id: &str) -> Option<&mut ClassicGroup> {
         match self.groups.get_mut(id) {
             Some(Group::Classic(group)) => Some(group),
-            Some(Group::Consumer(_)) | None => None,
+            Some(Group::Consumer(_) | Group::Share(_)) | None => None,
         }
     }
 

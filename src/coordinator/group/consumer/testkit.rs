@@ -72,7 +72,7 @@ fn topic_name(id: TopicId) -> String {
 }
 
 /// Formats an assignment as `t:0,1 u:2`; empty without partitions.
-pub(super) fn format_assignment(assignment: &Assignment) -> String {
+pub(in crate::coordinator::group) fn format_assignment(assignment: &Assignment) -> String {
     let topics: BTreeMap<String, _> = assignment
         .iter()
         .map(|(id, partitions)| (topic_name(*id), partitions))
@@ -97,7 +97,7 @@ pub(super) fn parse_assignment(text: &str) -> Vec<(TopicId, Vec<i32>)> {
 
 impl GroupScenario {
     /// Applies metadata records to the cluster of the test.
-    fn change_metadata(&self, records: Vec<Record>) {
+    pub(in crate::coordinator::group) fn change_metadata(&self, records: Vec<Record>) {
         let mut view = self.metadata.lock();
         for record in records {
             Arc::make_mut(&mut view.image).replay(&record).unwrap();
@@ -106,7 +106,7 @@ impl GroupScenario {
     }
 
     /// Creates a topic or adds partitions to it.
-    pub(super) fn grow_topic(&self, name: &str, partitions: i32) {
+    pub(in crate::coordinator::group) fn grow_topic(&self, name: &str, partitions: i32) {
         let image = self.metadata.lock().image.clone();
         let topic = image.topics.topic_by_name(name);
         let known_records = topic.map_or(0, |topic| 1 + topic.partitions.len());
@@ -114,12 +114,12 @@ impl GroupScenario {
         self.change_metadata(records.skip(known_records).collect());
     }
 
-    pub(super) fn delete_topic(&self, name: &str) {
+    pub(in crate::coordinator::group) fn delete_topic(&self, name: &str) {
         self.change_metadata(vec![remove_topic_record(topic_id(name))]);
     }
 
     /// Sets a config of the group.
-    pub(super) fn set_group_config(&self, name: &str, value: &str) {
+    pub(in crate::coordinator::group) fn set_group_config(&self, name: &str, value: &str) {
         let record = ConfigRecord {
             resource_type: 32,
             resource_name: "g".into(),
@@ -194,7 +194,10 @@ impl GroupScenario {
                 group,
                 patterns,
                 view,
-            } = effect;
+            } = effect
+            else {
+                panic!("{effect:?} is no resolution");
+            };
             StoreResolvedRegexes {
                 group,
                 version: view.version,

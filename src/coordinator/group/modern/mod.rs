@@ -1,5 +1,4 @@
-//! What does not depend on the type of a group whose coordinator computes the assignment. In Kafka,
-//! share groups have the same assignments as consumer groups, and streams groups the same hash too.
+//! What does not depend on the type of a group whose coordinator computes the assignment.
 //!
 //! - `assignment`: the partitions of a member, and the input of an assignor.
 //! - `draft`: a group while a request changes it.

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::client::Client;
 use crate::base::TopicPartition;
+use crate::coordinator::group::modern::assignment::Assignment;
 
 /// Lists the groups of this partition (ListGroups). An empty filter matches all groups.
 #[derive(Clone, Debug)]
@@ -49,7 +50,8 @@ pub(crate) struct DescribedMember {
     pub(crate) assignment: Bytes,
 }
 
-/// Deletes groups without members and their offsets (DeleteGroups).
+/// Deletes groups without members and their offsets (DeleteGroups). A share group gets the result
+/// OPERATION_NOT_ATTEMPTED, and needs `DeleteShareGroup`.
 #[derive(Clone, Debug)]
 pub(crate) struct DeleteGroups {
     /// The ids of the groups, without duplicates.
@@ -66,8 +68,10 @@ pub(crate) struct GroupSummary {
     pub(crate) kind: &'static str,
     pub(crate) state: &'static str,
     pub(crate) members: usize,
-    /// The generation of a classic group, or the epoch of a consumer group.
+    /// The generation of a classic group, or the group epoch of another type.
     pub(crate) epoch: i32,
     /// The committed offsets, sorted by partition.
     pub(crate) offsets: Vec<(TopicPartition, i64)>,
+    /// The initialized partitions of a share group, whose offsets are at the share coordinator.
+    pub(crate) share_partitions: Assignment,
 }

@@ -4,6 +4,7 @@
 //! - `client`: the client that sends a request, and the topics that it may see.
 //! - `classic`: requests of the classic protocol.
 //! - `consumer`: requests of the consumer protocol.
+//! - `share`: requests about share groups.
 //! - `offsets`: requests about committed offsets.
 //! - `admin`: requests that list, describe and delete groups.
 
@@ -12,6 +13,9 @@ mod classic;
 mod client;
 mod consumer;
 mod offsets;
+mod share;
+
+use std::collections::BTreeMap;
 
 pub(crate) use self::admin::{
     DeleteGroups, DescribeGroups, DescribedGroup, DescribedMember, GroupSummary, ListGroups,
@@ -31,6 +35,13 @@ pub(crate) use self::offsets::{
     EndOffsetTransaction, ExpireOffsets, FetchOffsets, FetchedOffset, FetchedTopic, PerPartition,
     RequestedTopic,
 };
+pub(crate) use self::share::{
+    AlterShareOffsets, DeleteShareGroup, DeleteShareOffsets, DescribeShareGroups,
+    DescribedShareGroup, DescribedShareMember, FinishShareChange, HEARTBEAT_WAIT_MAX,
+    ListSharePartitions, PartitionFailures, ShareHeartbeat, ShareHeartbeatResult,
+};
+use super::modern::assignment::Assignment;
+use crate::base::TopicId;
 use crate::machine::request::define_requests;
 use crate::protocol::error::{ErrorCode, Refusal};
 
@@ -52,4 +63,11 @@ define_requests! {
     ConsumerHeartbeat -> Result<ConsumerHeartbeatResult, Refusal>;
     DescribeConsumerGroups -> Vec<Result<DescribedConsumerGroup, Refusal>>;
     StoreResolvedRegexes -> ();
+    ShareHeartbeat -> Result<Option<ShareHeartbeatResult>, Refusal>;
+    DescribeShareGroups -> Vec<Result<DescribedShareGroup, Refusal>>;
+    ListSharePartitions -> Option<Assignment>;
+    AlterShareOffsets -> Result<PartitionFailures, Refusal>;
+    DeleteShareOffsets -> Result<BTreeMap<TopicId, Refusal>, Refusal>;
+    DeleteShareGroup -> Result<(), ErrorCode>;
+    FinishShareChange -> ();
 }

@@ -26,7 +26,7 @@ use crate::coordinator::group::records::{
     ConsumerGroupMemberMetadataValue, ConsumerGroupMetadataValue,
     ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue,
     ConsumerGroupTargetAssignmentMemberValue, ConsumerGroupTargetAssignmentMetadataValue, GroupKey,
-    GroupRecord, Nullable,
+    GroupRecord, Nullable, share_records,
 };
 use crate::coordinator::group::requests::Client;
 
@@ -432,7 +432,7 @@ impl Replay for ConsumerGroup {
             GroupRecord::ConsumerGroupRegularExpression(key, value) => {
                 self.resolve(&key.regex, value.as_ref());
             }
-            GroupRecord::OffsetCommit(..) | GroupRecord::GroupMetadata(..) => {}
+            GroupRecord::OffsetCommit(..) | GroupRecord::GroupMetadata(..) | share_records!() => {}
         }
     }
 }

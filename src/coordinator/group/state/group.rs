@@ -1,9 +1,10 @@
-//! Classic and consumer groups, and all decisions that depend on the type of a group.
+//! Groups of all types, and all decisions that depend on the type of a group.
 
 use std::sync::Arc;
 
 use super::classic::{ClassicGroup, ClassicGroupState};
 use super::consumer::ConsumerGroup;
+use super::share::ShareGroup;
 use crate::coordinator::group::records::{GroupRecord, OffsetCommitValue};
 use crate::machine::Now;
 use crate::protocol::error::ErrorCode;
@@ -17,6 +18,8 @@ pub(crate) enum Group {
     /// The coordinator computes the assignment, and each member moves to it at its own pace
     /// (KIP-848).
     Consumer(Box<ConsumerGroup>),
+    /// Members share partitions, and acknowledge each record at its leader (KIP-932).
+    Share(Box<ShareGroup>),
 }
 
 /// The member data in an offset commit.
@@ -62,6 +65,7 @@ impl Group {
         match self {
             Self::Classic(_) => "classic",
             Self::Consumer(_) => "consumer",
+            Self::Share(_) => "share",
         }
     }
 
@@ -70,6 +74,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.state.name(),
             Self::Consumer(group) => group.state(),
+            Self::Share(group) => group.state(),
         }
     }
 
@@ -77,6 +82,16 @@ impl Group {
         match self {
             Self::Classic(group) => group.protocol_type.clone().unwrap_or_default(),
             Self::Consumer(_) => Arc::from(subscription::PROTOCOL_TYPE),
+            Self::Share(_) => Arc::from(self.kind()),
+        }
+    }
+
+    /// The number of members, and the generation or the group epoch.
+    pub(crate) fn size_and_epoch(&self) -> (usize, i32) {
+        match self {
+            Self::Classic(group) => (group.members.len(), group.generation),
+            Self::Consumer(group) => (group.members.len(), group.epoch),
+            Self::Share(group) => (group.members.len(), group.epoch),
         }
     }
 
@@ -85,12 +100,16 @@ impl Group {
         match self {
             Self::Classic(group) => group.state == ClassicGroupState::Empty,
             Self::Consumer(group) => group.members.is_empty(),
+            Self::Share(group) => group.members.is_empty(),
         }
     }
 
     /// Whether a member does not have its final assignment yet.
     pub(crate) fn is_rebalancing(&self) -> bool {
-        !matches!(self.state(), "Stable" | "Empty")
+        match self {
+            Self::Classic(_) | Self::Consumer(_) => !matches!(self.state(), "Stable" | "Empty"),
+            Self::Share(group) => group.is_rebalancing(),
+        }
     }
 
     /// Whether any member may be subscribed to this topic.
@@ -98,6 +117,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.is_subscribed_to(topic),
             Self::Consumer(group) => group.is_subscribed_to(topic),
+            Self::Share(group) => group.subscribed().any(|it| **it == *topic),
         }
     }
 
@@ -106,14 +126,15 @@ impl Group {
         match self {
             Self::Classic(group) => check_classic_commit(group, from),
             Self::Consumer(group) => check_consumer_commit(group, from),
+            Self::Share(_) => Err(ErrorCode::GroupIdNotFound),
         }
     }
 
     /// Checks the member id and epoch of an offset fetch.
     pub(crate) fn check_fetch(&self, member: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
         match self {
-            // Offset fetches of classic members carry no member id.
-            Self::Classic(_) => Ok(()),
+            // Offset fetches of classic members carry no member id, and a share group has no offsets.
+            Self::Classic(_) | Self::Share(_) => Ok(()),
             Self::Consumer(group) => match member {
                 None if epoch < 0 => Ok(()),
                 member => check_epoch(group, member.unwrap_or(""), epoch),
@@ -128,6 +149,7 @@ impl Group {
             Self::Classic(_) => Err(ErrorCode::NonEmptyGroup),
             // The deletion of offsets is checked later for each topic.
             Self::Consumer(_) => Ok(()),
+            Self::Share(_) => Err(ErrorCode::GroupIdNotFound),
         }
     }
 
@@ -135,7 +157,7 @@ impl Group {
     pub(crate) fn offset_expiration(&self) -> OffsetExpiration {
         match self {
             Self::Classic(group) => classic_offset_expiration(group),
-            Self::Consumer(_) => OffsetExpiration::SinceCommit,
+            Self::Consumer(_) | Self::Share(_) => OffsetExpiration::SinceCommit,
         }
     }
 
@@ -143,6 +165,7 @@ impl Group {
         match self {
             Self::Classic(group) => vec![GroupRecord::GroupMetadata(group.key(), None)],
             Self::Consumer(group) => group.tombstones(),
+            Self::Share(group) => group.tombstones(),
         }
     }
 }

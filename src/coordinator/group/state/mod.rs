@@ -3,6 +3,8 @@
 //! - `group`: a group of any type, and all decisions that depend on the type.
 //! - `classic`: the state of a classic group.
 //! - `consumer`: the state of a consumer group.
+//! - `share`: the state of a share group.
+//! - `share_partitions`: the partitions for which a share group has a state at the share coordinator.
 //! - `offsets`: committed and pending offsets.
 //! - `rebalance`: the causes of a rebalance, for the log.
 
@@ -11,3 +13,5 @@ pub(super) mod consumer;
 pub(super) mod group;
 pub(super) mod offsets;
 pub(super) mod rebalance;
+pub(super) mod share;
+pub(super) mod share_partitions;

@@ -1,0 +1,151 @@
+//! ShareGroupHeartbeat: version 1. ShareGroupDescribe: version 1. Both belong to share groups
+//! (KIP-932), and are refused with UNSUPPORTED_VERSION while the cluster does not serve these.
+
+use std::sync::Arc;
+
+use kafka_protocol::messages::share_group_describe_response::{
+    Assignment as DescribedAssignment, DescribedGroup, Member,
+    TopicPartitions as DescribedPartitions,
+};
+use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
+use kafka_protocol::messages::{
+    GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse, ShareGroupHeartbeatRequest,
+    ShareGroupHeartbeatResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+
+use super::described::{authorize_assigned_topics, describe_groups};
+use crate::api::context::RequestContext;
+use crate::api::serve::{Refuse, Reply};
+use crate::api::text::{specific_error_message, to_arc_str, to_str_bytes, topic_name};
+use crate::coordinator::group::requests::{
+    DescribeShareGroups, DescribedShareGroup, DescribedShareMember, ShareHeartbeat,
+};
+use crate::coordinator::share_settings::serves_share_groups;
+use crate::metadata::image::MetadataImage;
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::security::acl::{Operation, Resource};
+
+/// The length of a UUID with hyphens.
+const MEMBER_ID_LENGTH_MAX: usize = 36;
+
+/// Refuses a request while share groups are disabled.
+pub(super) fn check_enabled(ctx: &RequestContext) -> Result<(), ErrorCode> {
+    match serves_share_groups(ctx.image(), ctx.node.options.startup_config()) {
+        true => Ok(()),
+        false => Err(ErrorCode::UnsupportedVersion),
+    }
+}
+
+/// Handles the heartbeat of a member, which also joins and leaves the group this way.
+pub(in crate::api) async fn heartbeat(
+    ctx: RequestContext,
+    request: Arc<ShareGroupHeartbeatRequest>,
+) -> Result<Reply<ShareGroupHeartbeatResponse>, Refusal> {
+    check_enabled(&ctx)?;
+    ctx.authorize(Operation::Read, Resource::Group(&request.group_id))?;
+    if !(1..=MEMBER_ID_LENGTH_MAX).contains(&request.member_id.encode_utf16().count()) {
+        return Err(ErrorCode::InvalidRequest.into());
+    }
+    let topics = request.subscribed_topic_names.as_ref();
+    for topic in topics.into_iter().flatten() {
+        ctx.authorize(Operation::Describe, Resource::Topic(topic))?;
+    }
+    let group_request = ShareHeartbeat {
+        group: to_arc_str(&request.group_id),
+        member: to_arc_str(&request.member_id),
+        epoch: request.member_epoch,
+        rack: request.rack_id.as_ref().map(to_arc_str),
+        topics: topics.map(|names| names.iter().map(|name| to_arc_str(name)).collect()),
+        client: ctx.client(),
+        may_wait: true,
+        is_repeated: false,
+    };
+    let result = ctx.broker.groups.share_heartbeat(group_request).await?;
+    let assignment = result.assignment.map(|assignment| {
+        let topics = assignment.into_iter().map(|(topic, partitions)| {
+            TopicPartitions::default()
+                .with_partitions(Vec::from_iter(partitions))
+                .with_topic_id(topic.0.into())
+        });
+        Assignment::default().with_topic_partitions(topics.collect())
+    });
+    let interval_ms = i32::try_from(result.interval.as_millis()).unwrap_or(i32::MAX);
+    Ok(ShareGroupHeartbeatResponse::default()
+        .with_member_id(Some(request.member_id.clone()))
+        .with_member_epoch(result.epoch)
+        .with_heartbeat_interval_ms(interval_ms)
+        .with_assignment(assignment)
+        .into())
+}
+
+impl Refuse for ShareGroupDescribeRequest {
+    type Response = ShareGroupDescribeResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> ShareGroupDescribeResponse {
+        let groups = self.group_ids.iter().map(|id| refused_group(id, refusal));
+        ShareGroupDescribeResponse::default().with_groups(groups.collect())
+    }
+}
+
+pub(in crate::api) async fn describe(
+    ctx: RequestContext,
+    request: Arc<ShareGroupDescribeRequest>,
+) -> Result<Reply<ShareGroupDescribeResponse>, Refusal> {
+    check_enabled(&ctx)?;
+    let describe = |groups| DescribeShareGroups { groups };
+    let found = describe_groups(&ctx, &request.group_ids, describe).await;
+    let groups = found.into_iter().map(|(id, found)| {
+        let described = found.and_then(|group| described_group(&ctx, &id, &group));
+        let requested = request.include_authorized_operations && described.is_ok();
+        described
+            .unwrap_or_else(|refusal| refused_group(&id, &refusal))
+            .with_authorized_operations(ctx.operations_if(requested, Resource::Group(&id)))
+    });
+    Ok(ShareGroupDescribeResponse::default()
+        .with_groups(groups.collect())
+        .into())
+}
+
+fn refused_group(id: &GroupId, refusal: &Refusal) -> DescribedGroup {
+    DescribedGroup::default()
+        .with_error_code(refusal.code.code())
+        .with_error_message(specific_error_message(refusal))
+        .with_group_id(id.clone())
+}
+
+fn described_group(
+    ctx: &RequestContext,
+    id: &GroupId,
+    group: &DescribedShareGroup,
+) -> Result<DescribedGroup, Refusal> {
+    let members = group.members.iter();
+    authorize_assigned_topics(ctx, members.clone().flat_map(|it| it.assigned.keys()))?;
+    Ok(DescribedGroup::default()
+        .with_group_id(id.clone())
+        .with_group_state(StrBytes::from_static_str(group.state))
+        .with_assignor_name(StrBytes::from_static_str(group.assignor))
+        .with_group_epoch(group.epoch)
+        .with_assignment_epoch(group.assignment_epoch)
+        .with_members(Vec::from_iter(
+            members.map(|it| described_member(ctx.image(), it)),
+        )))
+}
+
+/// Deleted topics are omitted from the assignment.
+fn described_member(image: &MetadataImage, member: &DescribedShareMember) -> Member {
+    let assigned = member.assigned.iter().filter_map(|(id, partitions)| {
+        let described = DescribedPartitions::default()
+            .with_topic_name(topic_name(&image.topics.topic_by_id(*id)?.name))
+            .with_topic_id(id.0.into());
+        Some(described.with_partitions(partitions.iter().copied().collect()))
+    });
+    Member::default()
+        .with_member_id(to_str_bytes(&member.member))
+        .with_member_epoch(member.epoch)
+        .with_rack_id(member.rack.as_deref().map(to_str_bytes))
+        .with_client_id(to_str_bytes(&member.client.id))
+        .with_client_host(to_str_bytes(&member.client.host))
+        .with_subscribed_topic_names(member.topics.iter().map(|it| topic_name(it)).collect())
+        .with_assignment(DescribedAssignment::default().with_topic_partitions(assigned.collect()))
+}

@@ -1,0 +1,312 @@
+//! Initializes and deletes the states that the share coordinator stores for a share group.
+//!
+//! A change has three steps: a record marks the partitions, an effect sends the requests, and a
+//! second record stores the result. The state machine takes all three, so a change ends also if its
+//! client disconnects. If the coordinator moves in between, the marks remain: the next heartbeat
+//! repeats an initialization, and the client or the periodic check repeats a deletion.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tracing::warn;
+
+use crate::base::TopicId;
+use crate::coordinator::group::machine::{Effect, EventContext, GroupMachine, StateChange};
+use crate::coordinator::group::modern::assignment::Assignment;
+use crate::coordinator::group::requests::{
+    AlterShareOffsets, Answer, DeleteShareGroup, DeleteShareOffsets, FinishShareChange,
+    PartitionFailures,
+};
+use crate::coordinator::group::state::group::Group;
+use crate::coordinator::group::state::share::ShareGroup;
+use crate::coordinator::group::state::share_partitions::{
+    PendingChange, Purpose, StoredPartitions,
+};
+use crate::coordinator::share_state::{InitializeState, SharePartitionKey};
+use crate::machine::RequestId;
+use crate::protocol::error::{ErrorCode, Refusal};
+
+/// The least time between two attempts to initialize partitions, however many members a group has.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+// Requests of administrators. Each returns `None` if its response waits for the change.
+impl GroupMachine {
+    pub(in crate::coordinator::group) fn alter_share_offsets(
+        &mut self,
+        ctx: &mut EventContext,
+        request_id: RequestId,
+        req: &AlterShareOffsets,
+    ) -> Option<Result<PartitionFailures, Refusal>> {
+        let new = ShareGroup::new(req.group.clone());
+        let group = match self.groups.contains_key(&req.group) {
+            true => self.idle_share_group(&req.group),
+            false => Ok(&new),
+        };
+        let group = match group {
+            Ok(group) if !req.topics.is_empty() => group,
+            other => return Some(other.map(|_| PartitionFailures::new())),
+        };
+        let (mut stored, mut states) = (StoredPartitions::clone(&group.partitions), Vec::new());
+        for (topic, (name, offsets)) in &req.topics {
+            stored.begin_initializing((*topic, name), offsets.keys().copied());
+            states.extend(offsets.iter().map(|(index, offset)| InitializeState {
+                key: key(&req.group, *topic, *index),
+                state_epoch: group.epoch,
+                start_offset: *offset,
+            }));
+        }
+        ctx.write(stored.record(&req.group));
+        let purpose = Purpose::AlterOffsets(request_id);
+        self.start_change(ctx, &req.group, purpose, StateChange::Initialize(states));
+        None
+    }
+
+    pub(in crate::coordinator::group) fn delete_share_offsets(
+        &mut self,
+        ctx: &mut EventContext,
+        request_id: RequestId,
+        req: &DeleteShareOffsets,
+    ) -> Option<Result<BTreeMap<TopicId, Refusal>, Refusal>> {
+        let names = match self.idle_share_group(&req.group) {
+            Ok(group) => &group.partitions.names,
+            Err(refusal) => return Some(Err(refusal)),
+        };
+        let topics = req.topics.iter().copied();
+        let (known, unknown): (Vec<_>, Vec<_>) = topics.partition(|it| names.contains_key(it));
+        let words = "There is no offset information to delete.";
+        let refusal = Refusal::new(ErrorCode::UnknownTopicOrPartition, words);
+        let refused = unknown.iter().map(|it| (*it, refusal.clone())).collect();
+        if known.is_empty() {
+            return Some(Ok(refused));
+        }
+        let purpose = Purpose::DeleteOffsets(request_id, refused);
+        self.start_deletion(ctx, &req.group, purpose, known);
+        None
+    }
+
+    pub(in crate::coordinator::group) fn delete_share_group(
+        &mut self,
+        ctx: &mut EventContext,
+        request_id: RequestId,
+        req: &DeleteShareGroup,
+    ) -> Option<Result<(), ErrorCode>> {
+        let topics = match self.idle_share_group(&req.group) {
+            Ok(group) => group.partitions.names.keys().copied().collect(),
+            Err(refusal) => return Some(Err(refusal.code)),
+        };
+        self.start_deletion(ctx, &req.group, Purpose::DeleteGroup(request_id), topics);
+        None
+    }
+
+    /// A share group that has neither members nor a pending change.
+    fn idle_share_group(&self, id: &str) -> Result<&ShareGroup, Refusal> {
+        let group = self.find_share_group(id)?;
+        if !group.members.is_empty() {
+            return Err(ErrorCode::NonEmptyGroup.into());
+        }
+        if group.activity.change.is_some() {
+            // Clients repeat a request after this error.
+            let words = "An earlier change of the offsets of the group is not finished.";
+            return Err(Refusal::new(ErrorCode::CoordinatorLoadInProgress, words));
+        }
+        Ok(group)
+    }
+}
+
+// The start and the end of a change.
+impl GroupMachine {
+    fn start_deletion(
+        &mut self,
+        ctx: &mut EventContext,
+        id: &Arc<str>,
+        purpose: Purpose,
+        topics: Vec<TopicId>,
+    ) {
+        let Some(group) = self.share(id) else {
+            return;
+        };
+        let image = (self.settings.view)().image;
+        let (mut stored, mut keys) = (StoredPartitions::clone(&group.partitions), Vec::new());
+        for topic in topics {
+            let mut partitions = stored.begin_deleting(topic);
+            // The mark of an earlier attempt has no partitions.
+            let existing = image.topics.topic_by_id(topic).into_iter();
+            partitions.extend(existing.flat_map(|it| it.partitions.keys()));
+            keys.extend(partitions.into_iter().map(|index| key(id, topic, index)));
+        }
+        if stored != *group.partitions {
+            ctx.write(stored.record(id));
+        }
+        self.start_change(ctx, id, purpose, StateChange::Delete(keys));
+    }
+
+    /// Sends a change to the share coordinator once the records of this event are committed.
+    pub(super) fn start_change(
+        &mut self,
+        ctx: &mut EventContext,
+        id: &Arc<str>,
+        purpose: Purpose,
+        change: StateChange,
+    ) {
+        let mut partitions = Assignment::new();
+        for key in change.keys() {
+            let of_topic = partitions.entry(key.topic_id).or_default();
+            of_topic.insert(key.partition);
+        }
+        let pending = PendingChange {
+            purpose,
+            partitions: Arc::new(partitions),
+            since: ctx.now.instant,
+            heartbeats: Vec::new(),
+        };
+        let id = id.clone();
+        self.once_appended(ctx, move |machine, ctx| {
+            if let Some(group) = machine.share_mut(&id) {
+                group.activity.change = Some(pending);
+                let effect = Effect::ChangeShareStates { group: id, change };
+                ctx.outcome.effects.push(effect);
+            }
+        });
+    }
+
+    /// Stores the result of the pending change, and responds to the requests that wait for it.
+    pub(in crate::coordinator::group) fn finish_share_change(
+        &mut self,
+        ctx: &mut EventContext,
+        FinishShareChange {
+            group: id,
+            failures,
+        }: FinishShareChange,
+    ) {
+        let Some(group) = self.share_mut(&id) else {
+            return;
+        };
+        let Some(change) = group.activity.change.take() else {
+            return;
+        };
+        let first_failure = failures.values().flat_map(BTreeMap::values).next();
+        if let Some(refusal) = first_failure {
+            warn!(group = &*id, %refusal, "the share coordinator has not changed states of a group");
+        }
+        let outcome = match first_failure {
+            Some(refusal) => Err(refusal.code),
+            None if !group.members.is_empty() => Err(ErrorCode::NonEmptyGroup),
+            None => Ok(()),
+        };
+        let stored = after_change(&group.partitions, &change, &failures);
+        if matches!(change.purpose, Purpose::DeleteGroup(_)) && outcome.is_ok() {
+            let tombstones = group.tombstones();
+            self.delete_all_offsets(ctx, &id);
+            ctx.write_all(tombstones);
+        } else if stored != *group.partitions {
+            ctx.write(stored.record(&id));
+        }
+        self.after_append(ctx, move |machine, ctx, appended| {
+            if let Some(group) = machine.share_mut(&id) {
+                let has_failed = appended.is_err() || !failures.is_empty();
+                group.activity.retry_at = has_failed.then(|| ctx.now.instant + RETRY_DELAY);
+            }
+            for request_id in change.heartbeats {
+                ctx.respond(request_id, Answer::ShareHeartbeat(Ok(None)));
+            }
+            let stored = appended.map_err(Refusal::from_code);
+            match change.purpose {
+                Purpose::Subscription | Purpose::ResumeDeletion => {}
+                Purpose::AlterOffsets(to) => {
+                    ctx.respond(to, Answer::AlterShareOffsets(stored.map(|()| failures)));
+                }
+                Purpose::DeleteOffsets(to, mut refused) => {
+                    for (topic, partitions) in failures {
+                        refused.extend(partitions.into_values().next().map(|it| (topic, it)));
+                    }
+                    ctx.respond(to, Answer::DeleteShareOffsets(stored.map(|()| refused)));
+                }
+                Purpose::DeleteGroup(to) => {
+                    ctx.respond(to, Answer::DeleteShareGroup(appended.and(outcome)));
+                }
+            }
+        });
+    }
+}
+
+// Topics that are gone. The share coordinator deletes their states by itself.
+impl GroupMachine {
+    /// Removes the topics for which `is_deleted` holds from all share groups.
+    pub(in crate::coordinator::group) fn remove_share_topics(
+        &self,
+        ctx: &mut EventContext,
+        is_deleted: impl Fn(TopicId) -> bool,
+    ) {
+        for group in self.share_groups() {
+            let topics = group.partitions.names.keys().copied();
+            let deleted: BTreeSet<_> = topics.filter(|id| is_deleted(*id)).collect();
+            if !deleted.is_empty() {
+                let mut stored = StoredPartitions::clone(&group.partitions);
+                deleted.into_iter().for_each(|id| stored.remove(id));
+                ctx.write(stored.record(&group.id));
+            }
+        }
+    }
+
+    /// Removes the topics that were deleted while the groups had no coordinator, and repeats
+    /// unfinished deletions. This does not run right after a load, because the metadata image may
+    /// then lack a topic that the previous coordinator knew.
+    pub(in crate::coordinator::group) fn clean_up_share_groups(&mut self, ctx: &mut EventContext) {
+        let image = (self.settings.view)().image;
+        self.remove_share_topics(ctx, |id| image.topics.topic_by_id(id).is_none());
+        self.once_appended(ctx, |machine, ctx| {
+            let idle = machine.share_groups();
+            let idle = idle.filter(|it| it.activity.change.is_none());
+            let unfinished = idle.filter(|it| !it.partitions.deleting.is_empty());
+            let unfinished = unfinished.map(|it| (it.id.clone(), it.partitions.clone()));
+            for (id, stored) in Vec::from_iter(unfinished) {
+                let topics = stored.deleting.iter().copied().collect();
+                machine.start_deletion(ctx, &id, Purpose::ResumeDeletion, topics);
+            }
+        });
+    }
+
+    fn share_groups(&self) -> impl Iterator<Item = &ShareGroup> {
+        self.groups.values().filter_map(|group| match group {
+            Group::Share(group) => Some(&**group),
+            Group::Classic(_) | Group::Consumer(_) => None,
+        })
+    }
+}
+
+/// The partitions of a group after a change. What has failed keeps its mark.
+fn after_change(
+    before: &StoredPartitions,
+    change: &PendingChange,
+    failures: &PartitionFailures,
+) -> StoredPartitions {
+    let mut stored = before.clone();
+    for (topic, partitions) in change.partitions.iter() {
+        let failed = failures.get(topic);
+        match change.purpose {
+            // The rest of a topic that is initialized in part would count as added partitions.
+            Purpose::Subscription if failed.is_some() => {}
+            Purpose::Subscription | Purpose::AlterOffsets(_) => {
+                let has_failed = |index: &i32| failed.is_some_and(|it| it.contains_key(index));
+                for index in partitions.iter().filter(|index| !has_failed(index)) {
+                    stored.finish_initializing(*topic, *index);
+                }
+            }
+            Purpose::DeleteOffsets(..) | Purpose::DeleteGroup(_) | Purpose::ResumeDeletion => {
+                if failed.is_none() {
+                    stored.remove(*topic);
+                }
+            }
+        }
+    }
+    stored
+}
+
+fn key(group: &Arc<str>, topic_id: TopicId, partition: i32) -> SharePartitionKey {
+    SharePartitionKey {
+        group: group.clone(),
+        topic_id,
+        partition,
+    }
+}

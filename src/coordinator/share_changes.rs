@@ -1,0 +1,69 @@
+//! Passes a change of the states of a share group to the share coordinator, and its result back to
+//! the state machine of the group.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::group::requests::{Event, FinishShareChange, PartitionFailures};
+use super::group::{GroupMachine, StateChange};
+use super::share_state::Persister;
+use crate::machine::handle::WeakHandle;
+use crate::os::clock;
+use crate::protocol::error::{ErrorCode, Refusal};
+
+/// The interval at which a waiting change checks whether its group has moved.
+const MOVE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(super) async fn send(
+    group: Arc<str>,
+    change: StateChange,
+    persister: Arc<Persister>,
+    timeout: Duration,
+    machine: WeakHandle<GroupMachine>,
+) {
+    let keys = change.keys();
+    let has_moved = async {
+        while machine.upgrade().is_some_and(|it| !it.is_stopped()) {
+            clock::sleep(MOVE_CHECK_INTERVAL).await;
+        }
+    };
+    let results = tokio::select! {
+        biased;
+        // A further attempt could undo a change of the next coordinator.
+        () = has_moved => return,
+        results = clock::timeout(timeout, execute(change, &persister)) => results,
+    };
+    let timed_out = || vec![Err(ErrorCode::CoordinatorNotAvailable.into()); keys.len()];
+    let mut failures = PartitionFailures::new();
+    for (key, result) in keys.iter().zip(results.unwrap_or_else(|_| timed_out())) {
+        if let Err(refusal) = result {
+            let of_topic = failures.entry(key.topic_id).or_default();
+            of_topic.insert(key.partition, refusal);
+        }
+    }
+    if let Some(handle) = machine.upgrade() {
+        let finish = FinishShareChange { group, failures };
+        // The state machine reports a refused record to the waiting requests.
+        let _ = handle.send(Event::FinishShareChange(finish)).await;
+    }
+}
+
+async fn execute(change: StateChange, persister: &Arc<Persister>) -> Vec<Result<(), Refusal>> {
+    match change {
+        StateChange::Initialize(states) => persister.initialize(states).await,
+        StateChange::Delete(keys) if keys.is_empty() => Vec::new(),
+        StateChange::Delete(keys) => {
+            let results = persister.delete(keys).await.into_iter();
+            // The states of a deleted topic go with it.
+            let is_gone = |it: &Refusal| it.code == ErrorCode::UnknownTopicOrPartition;
+            let forgive = |refusal| {
+                if is_gone(&refusal) {
+                    Ok(())
+                } else {
+                    Err(refusal)
+                }
+            };
+            results.map(|result| result.or_else(forgive)).collect()
+        }
+    }
+}
