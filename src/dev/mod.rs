@@ -12,6 +12,7 @@
 //! - `expiry`: advances the clock, and runs retention, compaction and expiry.
 //! - `leaders`: moves the leader of a partition.
 //! - `progress`: the conditions that tests wait for.
+//! - `share_progress`: the same for share groups.
 //! - `control`: the HTTP API.
 
 mod cluster;
@@ -26,6 +27,7 @@ mod ports;
 mod progress;
 mod services;
 mod settle;
+mod share_progress;
 
 pub(crate) use self::cluster::Cluster;
 pub(crate) use self::control::{ControlServer, parse_host};

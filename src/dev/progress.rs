@@ -11,9 +11,10 @@ use serde_json::json;
 use super::cluster::Cluster;
 use super::pending::Pending;
 use super::services::LedPartition;
+use super::share_progress;
 use crate::base::{TopicId, TopicPartition};
 use crate::coordinator::group::requests::{
-    DescribeConsumerGroups, DescribeGroups, FetchOffsets, RequestedTopic,
+    DescribeConsumerGroups, DescribeGroups, DescribeShareGroups, FetchOffsets, RequestedTopic,
 };
 use crate::metadata::image::MetadataImage;
 use crate::replica::partition::Partition;
@@ -33,7 +34,7 @@ pub(super) async fn check_stable(
         Some(_) | None => state == "Stable" && members.is_none_or(|it| it == count),
     };
     if is_reached {
-        return Ok(());
+        return share_progress::check_started(cluster, group).await;
     }
     let reason = format!("the group is {state} with {count} members");
     Err(Pending::new(reason)
@@ -41,7 +42,7 @@ pub(super) async fn check_stable(
         .with("members", count))
 }
 
-/// The state of a group of either protocol, and the number of its members.
+/// The state of a group of any type, and the number of its members.
 async fn state_of(cluster: &Cluster, group: &Arc<str>) -> Result<(&'static str, usize), Pending> {
     let groups = vec![group.clone()];
     let classic = DescribeGroups {
@@ -51,10 +52,18 @@ async fn state_of(cluster: &Cluster, group: &Arc<str>) -> Result<(&'static str, 
     if let Some(Ok(found)) = described.and_then(|mut it| it.pop()) {
         return Ok((found.state, found.members.len()));
     }
+    let consumer = DescribeConsumerGroups {
+        groups: groups.clone(),
+    };
+    let described = cluster.send_to_group(group, consumer).await?;
+    if let Some(Ok(found)) = described.and_then(|mut it| it.pop()) {
+        return Ok((found.state, found.members.len()));
+    }
     let described = cluster
-        .send_to_group(group, DescribeConsumerGroups { groups })
+        .send_to_group(group, DescribeShareGroups { groups })
         .await?;
     Ok(match described.and_then(|mut it| it.pop()) {
+        Some(Ok(found)) if !found.is_assigned => ("Assigning", found.members.len()),
         Some(Ok(found)) => (found.state, found.members.len()),
         Some(Err(_)) | None => ("Dead", 0),
     })
@@ -148,12 +157,16 @@ impl Consumed {
         result
     }
 
-    /// The committed offsets, without those of open transactions.
+    /// The committed offsets, without those of open transactions. Those of a share group are the
+    /// offsets below which it has finished all records.
     async fn commits(
         &self,
         cluster: &Cluster,
         partitions: &[LedPartition],
     ) -> Result<BTreeMap<TopicPartition, i64>, Pending> {
+        if let Some(finished) = share_progress::finished(cluster, &self.group, partitions).await? {
+            return Ok(finished);
+        }
         let by_topic = partitions.chunk_by(|a, b| a.topic_id == b.topic_id);
         let topics = by_topic.map(|all| RequestedTopic {
             name: all[0].name.topic.clone(),

@@ -5,6 +5,7 @@ use std::net::TcpStream;
 use std::thread;
 
 use protocol_tests::dev::{DevCluster, Reply};
+use protocol_tests::share::{ACCEPT, Member, Session};
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::tools::start_python_script_at;
 use protocol_tests::transactions::TransactionVersion::V2;
@@ -30,6 +31,30 @@ fn missing(dev: &DevCluster, condition: &Value) -> Value {
     let reply = check(dev, condition);
     reply.expect_error(409, "timeout");
     reply.body
+}
+
+#[test]
+fn a_share_group_is_stable_once_it_fetches_and_has_consumed_what_it_acknowledges() {
+    skip_unless_barnabas!();
+    let dev = DevCluster::start(1);
+    let mut client = dev.connect(1);
+    let partition = (client.create_topic_with_leaders("t", 1), 0);
+    let stable = json!({"for": "stable", "group": "g", "members": 1});
+    let consumed = json!({"for": "consumed", "group": "g", "topics": ["t"]});
+    Member::join(&mut client, "g", &["t"]);
+    let reason = missing(&dev, &stable)["message"].to_string();
+    assert!(reason.contains("has fetched from t-0"), "{reason}");
+    let mut session = Session::on(dev.connect(1), "g", partition);
+    session.fetch();
+    dev.post("/wait", &stable);
+
+    client.produce("t", -1, &[b"0", b"1"]);
+    session.fetch_some();
+    for (offset, lag) in [(0, 2), (1, 1)] {
+        assert_eq!(missing(&dev, &consumed)["lag"], lag);
+        assert_eq!(session.acknowledge(&[(offset..=offset, ACCEPT)]), 0);
+    }
+    check(&dev, &consumed).expect_success();
 }
 
 #[test]
