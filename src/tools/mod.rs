@@ -60,6 +60,7 @@ mod reassign_partitions;
 mod record_format;
 mod sampling;
 mod session;
+mod share_groups;
 mod signals;
 pub(crate) mod subcommands;
 mod tool;
@@ -84,6 +85,7 @@ pub(crate) const TOOLS: &[Tool] = &[
     console_producer::TOOL,
     console_consumer::TOOL,
     consumer_groups::TOOL,
+    share_groups::TOOL,
     groups::TOOL,
     transactions::TOOL,
     delete_records::TOOL,

@@ -29,21 +29,7 @@ pub(super) const SCENARIOS: [&str; 8] = [
 ];
 
 pub(super) fn check(options: &Options) -> Result<(), ExitCode> {
-    let requirements: [(&str, &[&str]); 5] = [
-        ("members", &["describe"]),
-        ("offsets", &["describe"]),
-        ("verbose", &["describe"]),
-        ("state", &["describe", "list"]),
-        ("type", &["list"]),
-    ];
-    for (name, actions) in requirements {
-        if options.has(name) && !actions.iter().any(|action| options.has(action)) {
-            print_error(format_args!(
-                "Option(s) [{name}] are unavailable given other options on the command line"
-            ));
-            return Err(ExitCode::FAILURE);
-        }
-    }
+    check_availability(options)?;
     if !options.has("validate-regex") {
         options.require(&[BOOTSTRAP_SERVER.name])?;
     }
@@ -53,20 +39,7 @@ pub(super) fn check(options: &Options) -> Result<(), ExitCode> {
             format!("Option [{action}] takes one of these options: [all-groups], [group]");
         Err(options.reject(&message))
     };
-    if options.has("describe") {
-        if !has_group {
-            return without_group("describe");
-        }
-        let tables = ["members", "offsets", "state"];
-        if tables.iter().filter(|table| options.has(table)).count() > 1 {
-            return Err(options.reject(
-                "Option [describe] takes at most one of these options: [members], [offsets], [state]",
-            ));
-        }
-        if options.value("state").is_some() {
-            return Err(options.reject("Option [describe] does not take a value for [state]"));
-        }
-    }
+    check_describe(options)?;
     if options.has("delete") {
         if !has_group {
             return without_group("delete");
@@ -87,10 +60,7 @@ pub(super) fn check(options: &Options) -> Result<(), ExitCode> {
         if !has_group {
             return without_group("reset-offsets");
         }
-        for scenario in SCENARIOS {
-            let others = SCENARIOS.iter().copied().filter(|other| *other != scenario);
-            options.forbid(scenario, &others.collect::<Vec<_>>())?;
-        }
+        forbid_combinations(options, &SCENARIOS)?;
     }
     options.forbid("group", &["all-groups", "list"])?;
     options.forbid("topic", &["describe", "list"])?;
@@ -100,6 +70,56 @@ pub(super) fn check(options: &Options) -> Result<(), ExitCode> {
         return Err(options.reject(&message));
     }
     Ok(())
+}
+
+/// Refuses options that belong to an action without that action.
+pub(in crate::tools) fn check_availability(options: &Options) -> Result<(), ExitCode> {
+    let requirements: [(&str, &[&str]); 5] = [
+        ("members", &["describe"]),
+        ("offsets", &["describe"]),
+        ("verbose", &["describe"]),
+        ("state", &["describe", "list"]),
+        ("type", &["list"]),
+    ];
+    for (name, actions) in requirements {
+        if options.has(name) && !actions.iter().any(|action| options.has(action)) {
+            print_error(format_args!(
+                "Option(s) [{name}] are unavailable given other options on the command line"
+            ));
+            return Err(ExitCode::FAILURE);
+        }
+    }
+    Ok(())
+}
+
+pub(in crate::tools) fn check_describe(options: &Options) -> Result<(), ExitCode> {
+    if options.has("describe") {
+        if !options.has("group") && !options.has("all-groups") {
+            return Err(options
+                .reject("Option [describe] takes one of these options: [all-groups], [group]"));
+        }
+        let tables = ["members", "offsets", "state"];
+        if tables.iter().filter(|table| options.has(table)).count() > 1 {
+            return Err(options.reject(
+                "Option [describe] takes at most one of these options: [members], [offsets], [state]",
+            ));
+        }
+        if options.value("state").is_some() {
+            return Err(options.reject("Option [describe] does not take a value for [state]"));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses more than one of these options.
+pub(in crate::tools) fn forbid_combinations(
+    options: &Options,
+    names: &[&str],
+) -> Result<(), ExitCode> {
+    names.iter().try_for_each(|name| {
+        let others = names.iter().copied().filter(|other| other != name);
+        options.forbid(name, &others.collect::<Vec<_>>())
+    })
 }
 
 fn check_reset(options: &Options) -> Result<(), ExitCode> {

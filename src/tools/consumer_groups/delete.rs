@@ -21,9 +21,20 @@ use crate::client::Cluster;
 use crate::protocol::error::ErrorCode;
 
 pub(super) async fn delete_groups(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
-    let (mut deleted, mut failed) = (Vec::new(), Vec::new());
+    let mut results = Vec::new();
     for id in selected_groups(cluster, options).await? {
-        match delete_group(cluster, &id).await {
+        let result = delete_group(cluster, &id).await;
+        results.push((id, result));
+    }
+    print_deletions("consumer", results);
+    Ok(())
+}
+
+/// Prints which groups of a type were deleted, and why the others were not.
+pub(in crate::tools) fn print_deletions(kind: &str, results: Vec<(String, Result<(), Exception>)>) {
+    let (mut deleted, mut failed) = (Vec::new(), Vec::new());
+    for (id, result) in results {
+        match result {
             Ok(()) => deleted.push(format!("'{id}'")),
             Err(error) => failed.push((id, error)),
         }
@@ -31,11 +42,11 @@ pub(super) async fn delete_groups(cluster: &mut Cluster, options: &Options) -> R
     let deleted = deleted.join(", ");
     if failed.is_empty() {
         print_line(format_args!(
-            "Deletion of requested consumer groups ({deleted}) was successful."
+            "Deletion of requested {kind} groups ({deleted}) was successful."
         ));
-        return Ok(());
+        return;
     }
-    print_failure("Deletion of some consumer groups failed:");
+    print_failure(format_args!("Deletion of some {kind} groups failed:"));
     for (id, error) in failed {
         print_line(format_args!(
             "* Group '{id}' could not be deleted due to: {error}"
@@ -43,13 +54,15 @@ pub(super) async fn delete_groups(cluster: &mut Cluster, options: &Options) -> R
     }
     if !deleted.is_empty() {
         print_line(format_args!(
-            "\nThese consumer groups were deleted successfully: {deleted}"
+            "\nThese {kind} groups were deleted successfully: {deleted}"
         ));
     }
-    Ok(())
 }
 
-async fn delete_group(cluster: &mut Cluster, id: &str) -> Result<(), Exception> {
+pub(in crate::tools) async fn delete_group(
+    cluster: &mut Cluster,
+    id: &str,
+) -> Result<(), Exception> {
     let request = DeleteGroupsRequest::default().with_groups_names(vec![group_id(id)]);
     let response = call_coordinator(cluster, id, &request, |response| {
         response.results.first().map_or(0, |group| group.error_code)

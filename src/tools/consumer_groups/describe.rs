@@ -68,7 +68,7 @@ fn announce_state(group: &Group) -> Result<bool, Exception> {
 }
 
 /// A cell with a value, or with a dash.
-fn cell(value: Option<impl ToString>) -> String {
+pub(in crate::tools) fn cell(value: Option<impl ToString>) -> String {
     value.map_or_else(|| MISSING.to_owned(), |value| value.to_string())
 }
 
@@ -228,7 +228,7 @@ fn print_members(group: &Group, is_verbose: bool) -> Result<(), Exception> {
 }
 
 /// Writes sorted partitions as `a:0,1;b:0`.
-fn assignment_text(partitions: &[Partition]) -> String {
+pub(in crate::tools) fn assignment_text(partitions: &[Partition]) -> String {
     let topics = partitions.chunk_by(|(one, _), (next, _)| one == next);
     let topics = topics.map(|partitions| {
         let indexes = partitions.iter().map(|(_, index)| index.to_string());
@@ -242,7 +242,10 @@ fn assignment_text(partitions: &[Partition]) -> String {
 }
 
 /// The address and the id of the broker that coordinates a group.
-async fn coordinator_address(cluster: &mut Cluster, id: &str) -> Result<String, Exception> {
+pub(in crate::tools) async fn coordinator_address(
+    cluster: &mut Cluster,
+    id: &str,
+) -> Result<String, Exception> {
     let node_id = cluster.group_coordinator(id).await?;
     let node_id = node_id.map_err(|code| Exception::from_code(code.code(), None))?;
     let broker = cluster.brokers().get(&node_id);

@@ -55,7 +55,7 @@ pub(super) async fn group_ids(cluster: &mut Cluster) -> Result<Vec<String>, Exce
 }
 
 /// Parses a list of names, without regard to case. An empty list or none selects everything.
-fn parse_filter(
+pub(in crate::tools) fn parse_filter(
     list: Option<&str>,
     subject: &str,
     valid: &[&'static str],

@@ -1,8 +1,9 @@
 //! `barnabas consumer-groups`: lists, describes and deletes consumer groups and resets their offsets,
-//! as `kafka-consumer-groups.sh`.
+//! as `kafka-consumer-groups.sh`. `share_groups` uses the parts that both of Kafka's tools have.
 //!
 //! - `requests`: what brokers are asked.
 //! - `partitions`: the partitions that `--topic` selects.
+//! - `specs`: the options that `share-groups` has too.
 //! - `arguments`: the options that must or must not be given together.
 //! - `list`: lists groups.
 //! - `describe`: describes offsets, members and states.
@@ -12,15 +13,16 @@
 //! - `plan`: offsets as comma-separated values.
 //! - `time`: dates and durations of `--reset-offsets`.
 
-mod arguments;
-mod delete;
-mod describe;
-mod failure;
-mod list;
-mod partitions;
-mod plan;
-mod requests;
-mod reset;
+pub(super) mod arguments;
+pub(super) mod delete;
+pub(super) mod describe;
+pub(super) mod failure;
+pub(super) mod list;
+pub(super) mod partitions;
+pub(super) mod plan;
+pub(super) mod requests;
+pub(super) mod reset;
+pub(super) mod specs;
 mod time;
 
 use std::process::ExitCode;
@@ -33,6 +35,7 @@ use super::output::{print_error, print_line};
 use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use super::tool::Tool;
 use crate::base::re2::TopicRegex;
+use crate::client::Cluster;
 
 pub(crate) const TOOL: Tool = Tool::with_options(
     "consumer-groups",
@@ -42,16 +45,13 @@ pub(crate) const TOOL: Tool = Tool::with_options(
         options: &[
             BOOTSTRAP_SERVER,
             COMMAND_CONFIG,
-            OptionSpec::flag("list", "List the groups."),
+            specs::LIST,
             OptionSpec::flag(
                 "describe",
                 "Show the offsets of groups and how many records they have not read yet.",
             ),
-            OptionSpec::flag("delete", "Delete groups without members."),
-            OptionSpec::flag(
-                "delete-offsets",
-                "Delete the offsets of a group for the topics of --topic.",
-            ),
+            specs::DELETE,
+            specs::DELETE_OFFSETS,
             OptionSpec::flag(
                 "reset-offsets",
                 "Change the offsets of groups without members. Needs --topic, --all-topics or \
@@ -67,69 +67,41 @@ pub(crate) const TOOL: Tool = Tool::with_options(
                 "String: consumer group",
                 "The group. Can be repeated.",
             ),
-            OptionSpec::flag("all-groups", "Select all groups."),
-            OptionSpec::with_value(
-                "topic",
-                "String: topic",
-                "A topic, or some of its partitions as topic:0,1. Can be repeated.",
-            ),
-            OptionSpec::flag(
-                "all-topics",
-                "Select all partitions with an offset of the group.",
-            ),
-            OptionSpec::flag("offsets", "With --describe: show offsets. The default."),
-            OptionSpec::flag("members", "With --describe: show the members."),
-            OptionSpec::with_optional_value(
-                "state",
-                "String: states",
-                "With --describe: show the state. With --list: show the states, and only groups in \
-                 these states, separated by commas.",
-            ),
+            specs::ALL_GROUPS,
+            specs::TOPIC,
+            specs::ALL_TOPICS,
+            specs::OFFSETS,
+            specs::MEMBERS,
+            specs::STATE,
             OptionSpec::with_optional_value(
                 "type",
                 "String: types",
                 "With --list: show the types, and only groups of these types: classic or consumer.",
             ),
             OptionSpec::flag("verbose", "With --describe: show epochs and assignments."),
-            OptionSpec::with_value(
-                "timeout",
-                "Long: timeout (ms)",
-                "The limit for each request with its repetitions. The default is 30000.",
-            ),
+            specs::TIMEOUT,
             OptionSpec::flag(
                 "dry-run",
                 "With --reset-offsets: only show the new offsets. The default.",
             ),
-            OptionSpec::flag("execute", "With --reset-offsets: change the offsets."),
-            OptionSpec::flag(
-                "export",
-                "With --reset-offsets: print the new offsets as comma-separated values.",
-            ),
-            OptionSpec::flag("to-earliest", "Reset to the first record."),
-            OptionSpec::flag("to-latest", "Reset to the end."),
-            OptionSpec::flag("to-current", "Reset to the current offset."),
-            OptionSpec::with_value("to-offset", "Long: offset", "Reset to this offset."),
+            specs::EXECUTE,
+            specs::EXPORT,
+            specs::TO_EARLIEST,
+            specs::TO_LATEST,
+            specs::TO_CURRENT,
+            specs::TO_OFFSET,
             OptionSpec::with_value(
                 "shift-by",
                 "Long: number-of-offsets",
                 "Move the current offset forward, or back by a negative number.",
             ),
-            OptionSpec::with_value(
-                "to-datetime",
-                "String: datetime",
-                "Reset to the first record since a time: YYYY-MM-DDThh:mm:ss.sss, in UTC unless a \
-                 time zone follows.",
-            ),
+            specs::TO_DATETIME,
             OptionSpec::with_value(
                 "by-duration",
                 "String: duration",
                 "Reset to the first record of the last time span: PnDTnHnMnS.",
             ),
-            OptionSpec::with_value(
-                "from-file",
-                "String: path to CSV file",
-                "Reset to the offsets in a file that --export has printed.",
-            ),
+            specs::FROM_FILE,
         ],
     },
     |options| Box::pin(run(options)),
@@ -145,12 +117,18 @@ async fn run(options: Options) -> ExitCode {
         validate_regex(pattern);
         return ExitCode::SUCCESS;
     }
-    match execute(&options).await {
+    exit_code("consumer", &options, execute(&options).await)
+}
+
+/// Prints why the tool for a type of groups has failed. As in Kafka, only a wrong command line changes
+/// the exit code.
+pub(super) fn exit_code(kind: &str, options: &Options, result: Result<(), Failure>) -> ExitCode {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure::Usage(message)) => options.reject(&message),
         Err(Failure::Failed(error)) => {
             print_failure(format_args!(
-                "Executing consumer group command failed due to {}",
+                "Executing {kind} group command failed due to {}",
                 error.message()
             ));
             print_error(error);
@@ -159,12 +137,16 @@ async fn run(options: Options) -> ExitCode {
     }
 }
 
-async fn execute(options: &Options) -> Result<(), Failure> {
+pub(super) async fn connect(options: &Options) -> Result<Cluster, Failure> {
     let timeout_ms = number(options, "timeout")?.unwrap_or(TIMEOUT_MS);
     let mut properties = ClientProperties::read(options.value(COMMAND_CONFIG.name))?;
     properties.set("default.api.timeout.ms", &timeout_ms.to_string());
     let servers = options.value(BOOTSTRAP_SERVER.name).unwrap_or_default();
-    let mut cluster = properties.connect(servers, "adminclient-1").await?;
+    Ok(properties.connect(servers, "adminclient-1").await?)
+}
+
+async fn execute(options: &Options) -> Result<(), Failure> {
+    let mut cluster = connect(options).await?;
     if options.has("list") {
         list::list(&mut cluster, options).await
     } else if options.has("describe") {

@@ -48,7 +48,7 @@ fn parse_partitions(value: &str) -> Result<Vec<Partition>, Failure> {
 }
 
 /// The partitions of each topic, or why they are not known.
-pub(super) async fn partitions_of<'a>(
+pub(in crate::tools) async fn partitions_of<'a>(
     cluster: &mut Cluster,
     topics: &[&'a str],
 ) -> Result<Vec<(&'a str, Result<Vec<Partition>, Exception>)>, Exception> {

@@ -15,7 +15,7 @@ const UNQUOTED_MIN: char = '-';
 
 /// A line of a file.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct PlannedOffset {
+pub(in crate::tools) struct PlannedOffset {
     pub(super) group: String,
     pub(super) partition: Partition,
     pub(super) offset: i64,
@@ -93,7 +93,7 @@ fn quote(value: &str) -> String {
 }
 
 /// Writes the offsets of groups, with a line break after each.
-pub(super) fn write(
+pub(in crate::tools) fn write(
     resets: &[(String, BTreeMap<Partition, i64>)],
     has_single_group: bool,
 ) -> String {

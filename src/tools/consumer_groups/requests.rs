@@ -73,7 +73,7 @@ pub(super) struct Member {
     pub(super) is_upgraded: Option<bool>,
 }
 
-pub(super) fn group_id(id: &str) -> GroupId {
+pub(in crate::tools) fn group_id(id: &str) -> GroupId {
     GroupId(string(id))
 }
 
@@ -97,7 +97,7 @@ fn is_temporary(code: i16) -> bool {
 /// Sends a request to the coordinator of a group. Repeats it while the error code that `code_of`
 /// finds in the response says that the coordinator is loading or has moved, or while it is
 /// unreachable.
-pub(super) async fn call_coordinator<R: Request>(
+pub(in crate::tools) async fn call_coordinator<R: Request>(
     cluster: &mut Cluster,
     group_id: &str,
     request: &R,
@@ -285,7 +285,7 @@ fn partitions(assignment: &DescribedAssignment) -> Vec<Partition> {
     sorted(topics.map(|topic| (topic.topic_name.to_string(), topic.partitions.clone())))
 }
 
-fn sorted(topics: impl Iterator<Item = (String, Vec<i32>)>) -> Vec<Partition> {
+pub(in crate::tools) fn sorted(topics: impl Iterator<Item = (String, Vec<i32>)>) -> Vec<Partition> {
     let partitions = topics.flat_map(|(topic, indexes)| {
         let indexes = indexes.into_iter();
         indexes.map(move |index| (topic.clone(), index))

@@ -21,11 +21,11 @@ use crate::client::Cluster;
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
 
-type Offsets = BTreeMap<Partition, i64>;
+pub(in crate::tools) type Offsets = BTreeMap<Partition, i64>;
 
 /// Where offsets are reset to.
 #[derive(Debug)]
-enum Scenario {
+pub(in crate::tools) enum Scenario {
     Offset(i64),
     Earliest,
     Latest,
@@ -39,7 +39,7 @@ enum Scenario {
 }
 
 impl Scenario {
-    fn parse(options: &Options) -> Result<Self, Failure> {
+    pub(in crate::tools) fn parse(options: &Options) -> Result<Self, Failure> {
         if let Some(offset) = number(options, "to-offset")? {
             Ok(Self::Offset(offset))
         } else if let Some(count) = number(options, "shift-by")? {
@@ -115,7 +115,7 @@ async fn state_with_members(
 }
 
 /// The exception that Kafka's tool throws if a request fails within another one.
-fn nested(error: &Exception) -> Exception {
+pub(in crate::tools) fn nested(error: &Exception) -> Exception {
     let cause = error.wrap(EXECUTION_EXCEPTION);
     cause.wrap("java.lang.RuntimeException")
 }
@@ -126,24 +126,28 @@ async fn reset_group(
     id: &str,
     scenario: &Scenario,
 ) -> Result<Offsets, Failure> {
+    let mut committed = Offsets::new();
+    if options.has("all-topics") || matches!(scenario, Scenario::Current | Scenario::Shift(_)) {
+        let found = committed_offsets(cluster, id).await;
+        let found = found.map_err(|error| nested(&error))?.into_iter();
+        committed.extend(found.map(|(partition, next)| (partition, next.offset)));
+    }
     // A plan has its own partitions.
     let partitions = if matches!(scenario, Scenario::Plan(_)) {
         Vec::new()
     } else if options.has("all-topics") {
-        let committed = committed_offsets(cluster, id).await;
-        let committed = committed.map_err(|error| nested(&error))?;
-        committed.into_keys().collect()
+        committed.keys().cloned().collect()
     } else {
         selected_partitions(cluster, options).await?
     };
-    let offsets = new_offsets(cluster, id, &partitions, scenario).await?;
+    let offsets = new_offsets(cluster, id, &partitions, &committed, scenario).await?;
     if options.has("execute") && !offsets.is_empty() {
         commit_offsets(cluster, id, &offsets).await?;
     }
     Ok(offsets)
 }
 
-async fn selected_partitions(
+pub(in crate::tools) async fn selected_partitions(
     cluster: &mut Cluster,
     options: &Options,
 ) -> Result<Vec<Partition>, Failure> {
@@ -157,10 +161,12 @@ async fn selected_partitions(
     Ok(partitions)
 }
 
-async fn new_offsets(
+/// The offsets that a scenario gives to partitions. `committed` has the current offsets of the group.
+pub(in crate::tools) async fn new_offsets(
     cluster: &mut Cluster,
     id: &str,
     partitions: &[Partition],
+    committed: &Offsets,
     scenario: &Scenario,
 ) -> Result<Offsets, Failure> {
     let with_offset = |offset: i64| partitions.iter().map(move |one| (one.clone(), offset));
@@ -182,8 +188,6 @@ async fn new_offsets(
             Ok(offsets)
         }
         Scenario::Shift(count) => {
-            let committed = committed_offsets(cluster, id).await;
-            let committed = committed.map_err(|error| nested(&error))?;
             let shifted = partitions.iter().map(|partition| {
                 let current = committed.get(partition).ok_or_else(|| {
                     let (topic, index) = partition;
@@ -192,21 +196,19 @@ async fn new_offsets(
                          committed offset"
                     ))
                 })?;
-                Ok((partition.clone(), current.offset.saturating_add(*count)))
+                Ok((partition.clone(), current.saturating_add(*count)))
             });
             let shifted = shifted.collect::<Result<_, Failure>>()?;
             Ok(within_log(cluster, shifted).await?)
         }
         Scenario::Current => {
-            let committed = committed_offsets(cluster, id).await;
-            let committed = committed.map_err(|error| nested(&error))?;
             let (known, unknown): (Vec<Partition>, Vec<Partition>) = partitions
                 .iter()
                 .cloned()
                 .partition(|partition| committed.contains_key(partition));
             let mut offsets = offsets_at(cluster, &unknown, LATEST).await?;
             offsets.extend(known.into_iter().map(|partition| {
-                let offset = committed[&partition].offset;
+                let offset = committed[&partition];
                 (partition, offset)
             }));
             Ok(offsets)

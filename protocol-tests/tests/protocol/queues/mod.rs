@@ -4,3 +4,4 @@ mod leaders_hand_out_records;
 mod reported_share_bugs_are_absent;
 mod share_coordinator_keeps_state;
 mod share_groups_are_coordinated;
+mod share_tools_match_kafka;

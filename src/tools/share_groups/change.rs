@@ -1,0 +1,149 @@
+//! `--delete`, `--delete-offsets` and `--reset-offsets`: the changes of groups without members.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::describe::print_columns;
+use super::requests::{self, alter_offsets, describe_group, list_groups, start_offsets};
+use crate::client::Cluster;
+use crate::protocol::error::ErrorCode;
+use crate::tools::consumer_groups::delete::{delete_group, print_deletions};
+use crate::tools::consumer_groups::failure::{Failure, print_failure};
+use crate::tools::consumer_groups::partitions::partitions_of;
+use crate::tools::consumer_groups::plan;
+use crate::tools::consumer_groups::reset::{
+    Offsets, Scenario, nested, new_offsets, selected_partitions,
+};
+use crate::tools::exception::Exception;
+use crate::tools::offsets::Partition;
+use crate::tools::options::Options;
+use crate::tools::output::Width::{Fit, Fixed};
+use crate::tools::output::print_line;
+
+/// DeleteGroups deletes groups of any type, so the list of share groups is checked first.
+pub(super) async fn delete_groups(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+    let states = list_groups(cluster, &[]).await?;
+    let ids: BTreeSet<&str> = match options.has("all-groups") {
+        true => states.keys().map(String::as_str).collect(),
+        false => options.values("group").collect(),
+    };
+    let refusal = |code: ErrorCode, words: String| Exception::check(code.code(), Some(&words));
+    let mut results = Vec::new();
+    for id in ids {
+        let result = match states.get(id).map(String::as_str) {
+            Some("Empty") => delete_group(cluster, id).await,
+            Some(_) => refusal(
+                ErrorCode::NonEmptyGroup,
+                format!("Share group '{id}' is not EMPTY."),
+            ),
+            None => refusal(
+                ErrorCode::GroupIdNotFound,
+                format!("Group '{id}' is not a share group."),
+            ),
+        };
+        results.push((id.to_owned(), result));
+    }
+    print_deletions("share", results);
+    Ok(())
+}
+
+pub(super) async fn delete_offsets(cluster: &mut Cluster, id: &str, options: &Options) {
+    let topics = BTreeSet::from_iter(options.values("topic"));
+    let results = requests::delete_offsets(cluster, id, topics.iter().copied()).await;
+    let results = results.unwrap_or_else(|error| {
+        let failed = topics
+            .iter()
+            .map(|it| ((*it).to_owned(), Err(error.clone())));
+        BTreeMap::from_iter(failed)
+    });
+    if let Some(error) = results.values().find_map(|it| it.as_ref().err()) {
+        let is_one_of = |codes: &[ErrorCode]| codes.iter().any(|code| error.is(*code));
+        if is_one_of(&ERRORS_OF_GROUP) {
+            print_failure(error.message());
+        } else if !is_one_of(&ERRORS_OF_TOPIC) {
+            print_failure(format_args!("Encounter some unknown error: {error}"));
+        }
+    }
+    let rows = results.into_iter().map(|(topic, result)| match result {
+        Ok(()) => [topic, "Successful".to_owned()],
+        Err(error) => [topic, format!("Error: {}", error.message())],
+    });
+    print_columns([("TOPIC", Fit(15)), ("STATUS", Fixed(0))], rows, false);
+}
+
+const ERRORS_OF_GROUP: [ErrorCode; 4] = [
+    ErrorCode::GroupAuthorizationFailed,
+    ErrorCode::GroupIdNotFound,
+    ErrorCode::InvalidGroupId,
+    ErrorCode::NonEmptyGroup,
+];
+
+const ERRORS_OF_TOPIC: [ErrorCode; 2] = [
+    ErrorCode::TopicAuthorizationFailed,
+    ErrorCode::UnknownTopicOrPartition,
+];
+
+/// Returns why the offsets of a group cannot be reset. A reset creates a missing group.
+pub(super) async fn check_inactive(cluster: &mut Cluster, id: &str) -> Result<(), String> {
+    match describe_group(cluster, id).await {
+        Ok(group) if group.members.is_empty() => Ok(()),
+        Ok(_) => Err(format!("Share group '{id}' is not empty.")),
+        Err(error) if error.is(ErrorCode::GroupIdNotFound) => Ok(()),
+        Err(error) => Err(error.message().to_owned()),
+    }
+}
+
+pub(super) async fn reset_offsets(
+    cluster: &mut Cluster,
+    id: &str,
+    options: &Options,
+) -> Result<(), Failure> {
+    let scenario = Scenario::parse(options)?;
+    let mut stored = BTreeMap::new();
+    if options.has("all-topics") || matches!(scenario, Scenario::Current) {
+        stored = start_offsets(cluster, id).await?;
+    }
+    let partitions = match options.has("topic") {
+        true => selected_partitions(cluster, options).await?,
+        false => stored.keys().cloned().collect(),
+    };
+    check_existence(cluster, &partitions).await?;
+    let current = stored.into_iter().map(|(at, it)| (at, it.start_offset));
+    let current: Offsets = current.filter(|(_, offset)| *offset >= 0).collect();
+    let offsets = new_offsets(cluster, id, &partitions, &current, &scenario).await?;
+    if options.has("execute") && !offsets.is_empty() {
+        alter_offsets(cluster, id, &offsets).await?;
+    }
+    if options.has("export") {
+        print_line(plan::write(&[(id.to_owned(), offsets)], true));
+    } else if offsets.is_empty() {
+        print_line("");
+    } else {
+        let columns = [
+            ("GROUP", Fit(15)),
+            ("TOPIC", Fit(15)),
+            ("PARTITION", Fixed(10)),
+            ("NEW-OFFSET", Fixed(0)),
+        ];
+        let rows = offsets.into_iter().map(|((topic, index), offset)| {
+            [id.to_owned(), topic, index.to_string(), offset.to_string()]
+        });
+        print_columns(columns, rows, false);
+    }
+    Ok(())
+}
+
+async fn check_existence(cluster: &mut Cluster, partitions: &[Partition]) -> Result<(), Exception> {
+    let mut topics: Vec<_> = partitions.iter().map(|(topic, _)| topic.as_str()).collect();
+    topics.dedup();
+    let mut existing = BTreeSet::new();
+    for (_, found) in partitions_of(cluster, &topics).await? {
+        existing.extend(found.map_err(|error| nested(&error))?);
+    }
+    let missing = partitions.iter().filter(|it| !existing.contains(*it));
+    let missing: Vec<_> = missing.map(|(topic, at)| format!("{topic}-{at}")).collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let message = format!("The partitions \"{}\" do not exist", missing.join(","));
+    Exception::check(ErrorCode::UnknownTopicOrPartition.code(), Some(&message))
+}

@@ -1,0 +1,106 @@
+//! `barnabas share-groups`: lists, describes and deletes share groups and resets their start offsets,
+//! as `kafka-share-groups.sh` of Kafka 4.4.
+//!
+//! - `arguments`: the options that must or must not be given together.
+//! - `requests`: what brokers are asked.
+//! - `describe`: lists groups, and describes their offsets, members and states.
+//! - `change`: deletes groups, and deletes and resets offsets.
+
+mod arguments;
+mod change;
+mod describe;
+mod requests;
+
+use std::process::ExitCode;
+
+use super::consumer_groups::failure::Failure;
+use super::consumer_groups::{connect, exit_code, specs};
+use super::options::{OptionSpec, Options, Syntax};
+use super::output::print_error;
+use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG};
+use super::tool::Tool;
+
+pub(crate) const TOOL: Tool = Tool::with_options(
+    "share-groups",
+    Syntax {
+        purpose: "This tool helps to list, describe, delete and manage the offsets of share groups.",
+        options: &[
+            BOOTSTRAP_SERVER,
+            COMMAND_CONFIG,
+            specs::LIST,
+            OptionSpec::flag(
+                "describe",
+                "Show the start offsets of groups and how many records they have not finished.",
+            ),
+            specs::DELETE,
+            specs::DELETE_OFFSETS,
+            OptionSpec::flag(
+                "reset-offsets",
+                "Change the start offsets of a group without members, which forgets its \
+                 acknowledgements. Needs --topic, --all-topics or --from-file, one of the options \
+                 that say where to, and --dry-run or --execute.",
+            ),
+            OptionSpec::with_value(
+                "group",
+                "String: group id",
+                "The group. Can be repeated with --describe and --delete.",
+            ),
+            specs::ALL_GROUPS,
+            specs::TOPIC,
+            specs::ALL_TOPICS,
+            specs::OFFSETS,
+            specs::MEMBERS,
+            specs::STATE,
+            OptionSpec::flag("verbose", "With --describe: show epochs."),
+            specs::TIMEOUT,
+            OptionSpec::flag(
+                "dry-run",
+                "With --reset-offsets: only show the new offsets.",
+            ),
+            specs::EXECUTE,
+            specs::EXPORT,
+            specs::TO_EARLIEST,
+            specs::TO_LATEST,
+            specs::TO_CURRENT,
+            specs::TO_OFFSET,
+            specs::TO_DATETIME,
+            specs::FROM_FILE,
+        ],
+    },
+    |options| Box::pin(run(options)),
+);
+
+async fn run(options: Options) -> ExitCode {
+    if let Err(exit_code) = arguments::check(&options) {
+        return exit_code;
+    }
+    match execute(&options).await {
+        Ok(Some(refusal)) => {
+            print_error(refusal);
+            ExitCode::FAILURE
+        }
+        result => exit_code("share", &options, result.map(drop)),
+    }
+}
+
+/// Returns why a group cannot be reset, which Kafka's tool reports in another way than failures.
+async fn execute(options: &Options) -> Result<Option<String>, Failure> {
+    let cluster = &mut connect(options).await?;
+    if options.has("list") {
+        describe::list(cluster, options).await?;
+    } else if options.has("describe") {
+        describe::describe(cluster, options).await?;
+    } else if options.has("delete") {
+        change::delete_groups(cluster, options).await?;
+    } else {
+        let id = arguments::single_group(options)?;
+        if options.has("delete-offsets") {
+            change::delete_offsets(cluster, id, options).await;
+        } else if let Err(refusal) = change::check_inactive(cluster, id).await {
+            return Ok(Some(refusal));
+        } else {
+            change::reset_offsets(cluster, id, options).await?;
+        }
+    }
+    Ok(None)
+}
