@@ -43,6 +43,9 @@ const UNSENT_BYTES_MAX: usize = 1 << 20;
 /// Consecutive responses up to this size are copied into one buffer and sent together.
 const SMALL_RESPONSE_BYTES: usize = 1 << 10;
 
+/// Behind a request that watches the end of the input, the connection reads until it has this much.
+const READ_AHEAD_BYTES: usize = 16 << 10;
+
 /// The time that a client has to read the final responses before its connection is closed.
 const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -549,6 +552,9 @@ impl<S: Service> Connection<S> {
         if !may_read {
             release_buffer(&mut self.frames);
         }
+        let reads_ahead = !may_read
+            && self.session.end.is_input_watched()
+            && self.frames.received().len() < READ_AHEAD_BYTES;
         tokio::select! {
             biased;
             response = first_pending(&mut self.responses) => {
@@ -559,9 +565,13 @@ impl<S: Service> Connection<S> {
                 self.guard.stream(),
                 &mut self.transport,
                 &mut self.frames,
-            ), if may_read => {
+            ), if may_read || reads_ahead => {
                 if read? == 0 {
-                    return Err(EndReason::Disconnected(None));
+                    self.session.end.report_end_of_input();
+                    // The requests that were read ahead are still executed.
+                    if may_read || self.frames.received().is_empty() {
+                        return Err(EndReason::Disconnected(None));
+                    }
                 }
                 self.guard.record_activity();
             }

@@ -77,12 +77,33 @@ pub(crate) struct ClientSoftware {
 
 /// Reports the end of a session. It allocates nothing until it is watched.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SessionEnd(OnceLock<watch::Sender<()>>);
+pub(crate) struct SessionEnd {
+    whole: OnceLock<watch::Sender<()>>,
+    input: OnceLock<watch::Sender<bool>>,
+}
 
 impl SessionEnd {
     /// Returns a channel that closes when the connection and all its requests have ended.
     pub(crate) fn watch(&self) -> watch::Receiver<()> {
-        self.0.get_or_init(watch::Sender::default).subscribe()
+        self.whole.get_or_init(watch::Sender::default).subscribe()
+    }
+
+    /// Returns a channel that becomes true when the client has closed its side. While it exists,
+    /// the connection looks for that also behind a request that it must answer first.
+    pub(crate) fn watch_input(&self) -> watch::Receiver<bool> {
+        self.input.get_or_init(watch::Sender::default).subscribe()
+    }
+
+    /// Whether a request waits for [`Self::report_end_of_input`].
+    pub(crate) fn is_input_watched(&self) -> bool {
+        let input = self.input.get();
+        input.is_some_and(|it| it.receiver_count() > 0 && !*it.borrow())
+    }
+
+    pub(crate) fn report_end_of_input(&self) {
+        if let Some(input) = self.input.get() {
+            input.send_replace(true);
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use super::failure::Failure;
 use super::loaded::LoadedPartition;
@@ -35,6 +35,9 @@ pub(crate) struct ShareFetch<'a> {
     /// Decides whether the client may get this many bytes, before the first record is acquired.
     pub(crate) admits: &'a mut (dyn FnMut(u64) -> bool + Send + Sync),
     pub(crate) shutdown: &'a Tasks,
+    /// Becomes true when the client has closed its connection. The waiting fetches of dead consumers
+    /// would otherwise use up the deliveries of the next record.
+    pub(crate) has_left: watch::Receiver<bool>,
 }
 
 /// Whole batches, and the offsets in them that the member holds.
@@ -92,6 +95,7 @@ impl ShareFetch<'_> {
                 () = waker.notified() => {}
                 () = self.session.lifetime.stopped() => {}
                 () = self.shutdown.stopped() => {}
+                Ok(()) = self.has_left.changed() => {}
             }
         }
     }
@@ -104,7 +108,9 @@ impl ShareFetch<'_> {
         places: &[Place],
         is_late: bool,
     ) -> Attempt {
-        let is_over = self.session.lifetime.is_stopping() || self.shutdown.is_stopping();
+        let is_over = self.session.lifetime.is_stopping()
+            || self.shutdown.is_stopping()
+            || *self.has_left.borrow();
         let mut attempt = Attempt {
             outcomes: Vec::with_capacity(partitions.len()),
             bytes: 0,

@@ -312,6 +312,40 @@ fn twenty_waiting_consumers_get_one_record_each() {
 }
 
 #[test]
+fn the_waiting_fetches_of_dead_consumers_end_and_use_up_no_delivery() {
+    skip_unless_barnabas!();
+    let (broker, mut client, metrics) = start_with_metrics();
+    let partition = create_queue(&mut client, 0);
+    let dead = Vec::from_iter((0..6).map(|number| {
+        let member = Some(str_bytes(&format!("dead-{number}")));
+        let waiting = request(0, [partition]).with_max_wait_ms(FOREVER_MS);
+        let mut connection = Connection::open(&broker);
+        connection
+            .send(&wire::frame(1, 1, &waiting.with_member_id(member)))
+            .unwrap();
+        connection
+    }));
+    metrics.wait_for(SESSIONS, 6.0);
+    drop(dead);
+    metrics.wait_for(SESSIONS, 0.0);
+
+    // A request behind the fetch is served, although the client has closed its side.
+    let mut closing = Connection::open(&broker);
+    let waiting = request(0, [partition]).with_max_wait_ms(FOREVER_MS);
+    closing.send(&wire::frame(1, 1, &waiting)).unwrap();
+    metrics.wait_for(SESSIONS, 1.0);
+    closing.send(&wire::frame(1, 2, &request(-1, []))).unwrap();
+    closing.finish_sending();
+    assert_eq!(rows(&closing.receive_response(1).1), [(0, 0, vec![])]);
+    assert_eq!(rows(&closing.receive_response(1).1), []);
+    closing.expect_closed("the last request");
+
+    produce(&mut client, 1);
+    let mut live = Session::new(&broker, GROUP, partition);
+    assert_eq!(live.fetch_some().acquired, [(0..=0, 1)]);
+}
+
+#[test]
 fn a_session_lists_its_errors_and_serves_its_partitions_in_turn() {
     skip_unless_barnabas!();
     let (_broker, mut client) = start(&[]);

@@ -4,12 +4,14 @@
 //!   of its session, and waits up to `max_wait_ms` for `min_bytes`. Kafka does both at once, so the
 //!   locks of its records run while a slow coordinator delays the response.
 //! - A response lists the partitions with records, acknowledgements or errors, and new ones.
-//! - A client that is over its quota acquires nothing.
+//! - A client that is over its quota, or has closed its connection, acquires nothing.
 //! - v2 acquire modes (KIP-1206), renewal of locks (KIP-1222)
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
 
 use super::acknowledge::Applied;
 use super::checks::{PartitionChecks, Referrals, check_member, lock_timeout_ms, to_refusal};
@@ -62,13 +64,18 @@ pub(in crate::api) async fn share_fetch(
     let deadline = clock::now() + wait;
     let mut requested = request.topics.iter().flat_map(|it| &it.partitions);
     let acknowledges = requested.any(|it| !it.acknowledgement_batches.is_empty());
+    let mut has_left = ctx.session.end.watch_input();
     let (session, settings) = match epoch {
         INITIAL_EPOCH if acknowledges => return Err(ErrorCode::InvalidRequest.into()),
         INITIAL_EPOCH => match shares.open_session(ids, ctx.session.end.watch()) {
             // The delay keeps the client from asking again at once.
             Err(code @ ErrorCode::ShareSessionLimitReached) => {
                 return Ok(Reply::PendingInOrder(Box::pin(async move {
-                    ctx.node.shutdown.sleep_until(deadline).await;
+                    tokio::select! {
+                        biased;
+                        _ = has_left.wait_for(|it| *it) => {}
+                        () = ctx.node.shutdown.sleep_until(deadline) => {}
+                    }
                     error_frame(code)
                 })));
             }
@@ -96,6 +103,7 @@ pub(in crate::api) async fn share_fetch(
         lock_timeout_ms: lock_timeout_ms(&settings),
         partitions: Vec::new(),
         results: BTreeMap::new(),
+        has_left,
         session,
         ctx,
     };
@@ -126,6 +134,7 @@ fn check_limits(request: &ShareFetchRequest) -> Result<AcquireMode, ErrorCode> {
 struct PendingFetch {
     ctx: RequestContext,
     session: Arc<ShareSession>,
+    has_left: watch::Receiver<bool>,
     demand: Demand,
     min_bytes: u64,
     max_bytes: u64,
@@ -208,6 +217,7 @@ impl PendingFetch {
             deadline: self.deadline,
             admits: &mut |bytes| *throttle_ms.insert(hold_back(bytes)) == 0,
             shutdown: &self.ctx.node.shutdown,
+            has_left: self.has_left.clone(),
         };
         for (partition, outcome) in partitions.iter().zip(fetch.run(&partitions).await) {
             let id = (partition.replica.topic_id, partition.replica.name.partition);
