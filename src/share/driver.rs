@@ -127,7 +127,7 @@ async fn store_changes(partition: &LoadedPartition) -> bool {
         match partition.next_job() {
             Job::Write(write) => partition.finish_write(write.start_offset, write.outcome.await),
             Job::Check => {
-                if partition.finish_check(&read_state(partition).await) {
+                if partition.finish_check(read_state(partition).await) {
                     return true;
                 }
             }
@@ -172,7 +172,7 @@ async fn write_dead_letters(partition: &LoadedPartition) -> Infallible {
             continue;
         }
         // The group may be deleted meanwhile, and only these records keep the share partition loaded.
-        partition.request_check();
+        drop(partition.request_check());
         clock::sleep(backoff.next_delay(RETRY_DELAY_MAX)).await;
     }
 }

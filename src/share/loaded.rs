@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, oneshot, watch};
 use tracing::{info, warn};
 
 use super::failure::{self, Failure};
@@ -21,7 +21,9 @@ use super::stats::{Operation, OperationCounts, PartitionSnapshot, ShareCounters}
 use crate::base::{Backoff, LeaderEpoch};
 use crate::coordinator::dead_letters::DeadLetterWriter;
 use crate::coordinator::share_settings::ShareSettings;
-use crate::coordinator::share_state::{PendingWrite, Persister, SharePartitionKey, StoredState};
+use crate::coordinator::share_state::{
+    PendingWrite, Persister, SharePartitionKey, StoredState, WriteState,
+};
 use crate::os::clock;
 use crate::os::log_limit::LogLimit;
 use crate::protocol::error::{ErrorCode, Refusal};
@@ -79,7 +81,11 @@ struct Serving {
     writing: Vec<Confirmation>,
     /// Whether a write or a check is under way.
     is_busy: bool,
-    needs_check: bool,
+    /// The check that is due, and the one under way. Their channels close when they end.
+    next_check: Option<watch::Sender<()>>,
+    check: Option<watch::Sender<()>>,
+    /// Whether waiting changes go before the next check, which new sessions could otherwise delay forever.
+    was_checked: bool,
     /// A write that a request has begun, and that the driver must await.
     handed_over: Option<Write>,
     backoff: Backoff,
@@ -173,8 +179,8 @@ impl LoadedPartition {
                 let (confirmation, receiver) = oneshot::channel();
                 serving.queued.push(confirmation);
                 stored = Some(receiver);
-                write =
-                    (!serving.is_busy && !serving.needs_check).then(|| self.begin_write(serving));
+                let is_free = !serving.is_busy && serving.next_check.is_none();
+                write = is_free.then(|| self.begin_write(serving));
             }
             Ok(tally)
         });
@@ -237,7 +243,7 @@ impl LoadedPartition {
         if state.dead_ranges().next().is_some() {
             self.dead_letters_due.notify_one();
         }
-        let has_job = serving.needs_check || serving.has_changes() || !is_used;
+        let has_job = serving.next_check.is_some() || serving.has_changes() || !is_used;
         if serving.handed_over.is_some() || (has_job && !serving.is_busy) {
             self.job_ready.notify_one();
         }
@@ -277,9 +283,11 @@ impl LoadedPartition {
     }
 
     /// Has the stored state compared with this one before the next write. The coordinator does not
-    /// report that a group was deleted or has got other offsets.
-    pub(super) fn request_check(&self) {
-        let _ = self.with_serving(|serving| serving.needs_check = true);
+    /// report that a group was deleted or has got other offsets. Returns a channel that closes
+    /// after the check, unless the state is being loaded anyway.
+    pub(crate) fn request_check(&self) -> Option<watch::Receiver<()>> {
+        let requested = self.with_serving(|it| it.next_check.get_or_insert_default().subscribe());
+        requested.ok().flatten()
     }
 
     pub(super) fn has_ended(&self) -> bool {
@@ -314,7 +322,9 @@ impl LoadedPartition {
                 queued: Vec::new(),
                 writing: Vec::new(),
                 is_busy: false,
-                needs_check: false,
+                next_check: None,
+                check: None,
+                was_checked: false,
                 handed_over: None,
                 backoff: RETRY_BACKOFF,
                 retry_at: None,
@@ -365,25 +375,34 @@ impl LoadedPartition {
             return Some(Job::Write(write));
         } else if serving.is_busy {
             return Some(Job::Wait(None));
-        } else if std::mem::take(&mut serving.needs_check) {
-            serving.is_busy = true;
+        }
+        let retry_at =
+            (serving.retry_at).filter(|at| serving.queued.is_empty() && *at > clock::now());
+        let has_changes = serving.has_changes();
+        let is_write_first =
+            std::mem::take(&mut serving.was_checked) && has_changes && retry_at.is_none();
+        if serving.next_check.is_some() && !is_write_first {
+            (serving.is_busy, serving.check) = (true, serving.next_check.take());
             return Some(Job::Check);
         }
-        let retry_at = serving.retry_at.filter(|_| serving.queued.is_empty());
-        serving.has_changes().then(|| match retry_at {
-            Some(at) if at > clock::now() => Job::Wait(Some(at)),
-            Some(_) | None => Job::Write(self.begin_write(serving)),
+        has_changes.then(|| match retry_at {
+            Some(at) => Job::Wait(Some(at)),
+            None => Job::Write(self.begin_write(serving)),
         })
     }
 
     fn begin_write(&self, serving: &mut Serving) -> Write {
-        serving.is_busy = true;
-        std::mem::swap(&mut serving.writing, &mut serving.queued);
-        let write = (serving.state).begin_write(self.key.clone(), self.leader_epoch);
+        let write = self.take_changes(serving);
         Write {
             start_offset: write.start_offset,
             outcome: self.services.persister.write(write),
         }
+    }
+
+    fn take_changes(&self, serving: &mut Serving) -> WriteState {
+        serving.is_busy = true;
+        std::mem::swap(&mut serving.writing, &mut serving.queued);
+        (serving.state).begin_write(self.key.clone(), self.leader_epoch)
     }
 
     pub(super) fn finish_write(&self, start_offset: i64, outcome: Result<(), Refusal>) {
@@ -418,26 +437,28 @@ impl LoadedPartition {
         });
     }
 
-    /// Returns whether the state must be loaded again. A check without a response is not repeated,
-    /// since the state epoch still fences the next write.
-    pub(super) fn finish_check(&self, stored: &Result<StoredState, Refusal>) -> bool {
-        let is_outdated = |state: &SharePartition| {
-            (stored.as_ref()).is_ok_and(|stored| state.is_outdated_by(stored))
-        };
-        if let Err(refusal) = stored
-            && failure::is_final(refusal.code)
-        {
-            self.end_after(refusal);
-        }
+    /// Returns whether the state must be loaded again. A check that fails is not repeated, since the
+    /// state epoch still fences the next write.
+    pub(super) fn finish_check(&self, stored: Result<StoredState, Refusal>) -> bool {
         let mut inner = self.inner.lock();
-        match &mut inner.phase {
-            Phase::Serving(serving) if is_outdated(&serving.state) => {
+        let Phase::Serving(serving) = &mut inner.phase else {
+            return false;
+        };
+        // The fetches that wait for the check must find its outcome.
+        let _check = serving.check.take();
+        match stored {
+            Ok(stored) if serving.state.is_outdated_by(&stored) => {
                 inner.phase = Phase::Loading;
                 self.queue.offer(None);
                 return true;
             }
-            Phase::Serving(serving) => serving.is_busy = false,
-            Phase::Loading | Phase::Ended(_) => {}
+            Ok(_) => (serving.is_busy, serving.was_checked) = (false, true),
+            Err(refusal) => {
+                // Waiting acknowledgements fail too. A second wait would outlast their requests.
+                let start_offset = self.take_changes(serving).start_offset;
+                drop(inner);
+                self.finish_write(start_offset, Err(refusal));
+            }
         }
         false
     }

@@ -167,13 +167,11 @@ impl ShareManager {
         partitions.get(&id).filter(|it| !it.has_ended()).cloned()
     }
 
-    /// Returns the share partition of a session's group, and begins to load it if necessary. If it
-    /// `is_new` in the session, its group may have been reset since the load.
+    /// Returns the share partition of a session's group, and begins to load it if necessary.
     pub(crate) fn load(
         self: &Arc<Self>,
         session: &ShareSession,
         replica: Arc<Partition>,
-        is_new: bool,
     ) -> Result<Arc<LoadedPartition>, Failure> {
         let table = &mut *self.table.lock();
         let role = replica.check_leader(-1).map_err(Failure::Partition)?;
@@ -185,9 +183,6 @@ impl ShareManager {
             && loaded.leader_epoch == role.leader_epoch
             && !loaded.has_ended()
         {
-            if is_new {
-                loaded.request_check();
-            }
             return Ok(loaded.clone());
         }
         let topic = table.topics.entry(replica.topic_id);

@@ -340,7 +340,7 @@ fn kafkas_state_has_a_late_start_offset_and_gaps_that_were_never_delivered() {
         [(5..=7, 1), (8..=9, 3), (16..=19, 1)]
     );
     assert!(!story.partition.is_outdated_by(&stored));
-    for (state_epoch, start_offset) in [(4, 2), (2, 9), (3, -1)] {
+    for (state_epoch, start_offset) in [(4, 2), (2, 9), (3, -1), (3, 9)] {
         let batches = Vec::new();
         assert!(story.partition.is_outdated_by(&StoredState {
             state_epoch,

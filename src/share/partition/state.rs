@@ -19,7 +19,7 @@ pub(in crate::share) struct SharePartition {
     pub(super) window: Window,
     pub(super) settings: Arc<ShareSettings>,
     pub(super) state_epoch: i32,
-    /// The coordinator has at least this start offset.
+    /// The start offset of the load, or of the last confirmed write.
     pub(super) stored_start: i64,
     /// The records below this offset were found to be deleted.
     pub(super) log_start: i64,

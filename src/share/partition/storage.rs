@@ -59,9 +59,9 @@ impl SharePartition {
     }
 
     /// Whether the stored state was replaced since the load. A group that is deleted and created
-    /// again may have the same state epoch.
+    /// again, or reset twice, may have the same state epoch.
     pub(in crate::share) fn is_outdated_by(&self, stored: &StoredState) -> bool {
-        stored.state_epoch != self.state_epoch || stored.start_offset < self.stored_start
+        stored.state_epoch != self.state_epoch || stored.start_offset != self.stored_start
     }
 
     /// Whether changes wait for a write.

@@ -507,6 +507,12 @@ fn new_offsets_take_effect_although_an_old_session_keeps_the_share_partition_loa
     initialize(&mut client, partition, 2, 0);
     assert_eq!(new.acknowledge(&[(1..=2, ACCEPT)]), NOT_LEADER_OR_FOLLOWER);
     assert_eq!(new.fetch_some().acquired, [(0..=2, 1)]);
+
+    // Not even the first response has records that a reset has skipped.
+    produce(&mut client, 2);
+    initialize(&mut client, partition, 3, 4);
+    let mut next = Session::new(&broker, GROUP, partition);
+    assert_eq!(next.fetch_some().acquired, [(4..=4, 1)]);
 }
 
 #[test]

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use tokio::sync::watch;
 
 use super::acknowledge::Applied;
@@ -33,6 +34,9 @@ use crate::share::session::{FINAL_EPOCH, INITIAL_EPOCH, PartitionId, ShareSessio
 /// The most partitions of a session that the cluster does not have. They stay in it, since this
 /// broker may learn of a new topic later than its client. A session with more ends.
 const UNKNOWN_PARTITIONS_MAX: usize = 2000;
+
+/// The longest time for which a slow share coordinator delays the first records of a session.
+const CHECK_WAIT_MAX: Duration = Duration::from_secs(5);
 
 impl Refuse for ShareFetchRequest {
     type Response = ShareFetchFrame;
@@ -102,6 +106,7 @@ pub(in crate::api) async fn share_fetch(
         deadline,
         lock_timeout_ms: lock_timeout_ms(&settings),
         partitions: Vec::new(),
+        checks: Vec::new(),
         results: BTreeMap::new(),
         has_left,
         session,
@@ -142,6 +147,8 @@ struct PendingFetch {
     lock_timeout_ms: i32,
     /// The share partitions from which records are acquired.
     partitions: Vec<Arc<LoadedPartition>>,
+    /// These channels close once the stored states of the new ones are compared with the loaded ones.
+    checks: Vec<watch::Receiver<()>>,
     /// The partitions of the response.
     results: BTreeMap<PartitionId, (ShareFetchPartitionResponse, Option<FileSlice>)>,
 }
@@ -172,11 +179,17 @@ impl PendingFetch {
         let (mut checks, mut errors) = (PartitionChecks::new(ctx), Vec::new());
         for (id, is_new) in partitions {
             let loaded = checks.check(id).and_then(|()| match acquires {
-                true => self.load(id, is_new).map(Some),
+                true => self.load(id).map(Some),
                 false => Ok(None),
             });
             match loaded {
-                Ok(loaded) => self.partitions.extend(loaded),
+                Ok(loaded) => {
+                    // The group may have been reset since another session loaded the share partition.
+                    let unchecked = loaded.as_ref().filter(|_| is_new);
+                    self.checks
+                        .extend(unchecked.and_then(|it| it.request_check()));
+                    self.partitions.extend(loaded);
+                }
                 Err(code) => errors.push((id, code)),
             }
         }
@@ -186,10 +199,10 @@ impl PendingFetch {
         self.session.rotate(&mut self.partitions);
     }
 
-    fn load(&self, id: PartitionId, is_new: bool) -> Result<Arc<LoadedPartition>, ErrorCode> {
+    fn load(&self, id: PartitionId) -> Result<Arc<LoadedPartition>, ErrorCode> {
         let broker = &self.ctx.broker;
         let replica = broker.replicas.hosted_partition(id.0, id.1);
-        let loaded = (broker.shares).load(&self.session, replica.map_err(partition_error)?, is_new);
+        let loaded = (broker.shares).load(&self.session, replica.map_err(partition_error)?);
         loaded.map_err(|failure| to_refusal(failure).code)
     }
 
@@ -200,6 +213,10 @@ impl PendingFetch {
                 partition.acknowledge_error_code,
                 partition.acknowledge_error_message,
             ) = (code, message);
+        }
+        if !self.checks.is_empty() {
+            let checks = join_all(self.checks.iter_mut().map(watch::Receiver::changed));
+            let _ = clock::timeout(CHECK_WAIT_MAX, checks).await;
         }
         let partitions = std::mem::take(&mut self.partitions);
         let (throttle, mut throttle_ms) = (self.ctx.throttle.clone(), None);
