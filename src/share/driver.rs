@@ -6,14 +6,18 @@ use std::future::pending;
 use std::task::Waker;
 use std::time::Instant;
 
+use tracing::warn;
+
 use super::failure::{self, Failure};
 use super::loaded::{Job, LoadedPartition, RETRY_BACKOFF, RETRY_DELAY_MAX};
+use crate::base::LeaderEpoch;
 use crate::coordinator::share_settings::OffsetReset;
 use crate::coordinator::share_state::requests::NO_START_OFFSET;
 use crate::coordinator::share_state::{ReadState, StoredState, WriteState};
 use crate::os::clock;
 use crate::protocol::error::Refusal;
 use crate::replica::fault::PartitionFault;
+use crate::replica::partition::commit::wait_until_committed;
 
 const NOT_LOADED: &str = "the state of a share group cannot be loaded";
 
@@ -23,10 +27,17 @@ pub(super) async fn run(partition: &LoadedPartition) {
     let _registration = partition.replica.waiters().register_waker(waker);
     tokio::select! {
         biased;
-        () = partition.replica.wait_for_end_of_epoch(partition.leader_epoch) => {
-            partition.end(&partition.check_leader().err().unwrap_or(Failure::NOT_LEADER));
-        }
+        failure = end_of_leadership(partition) => partition.end(&failure),
         () = load_and_serve(partition) => {}
+    }
+}
+
+async fn end_of_leadership(partition: &LoadedPartition) -> Failure {
+    loop {
+        match partition.check_leader() {
+            Ok(epoch) => partition.replica.wait_for_end_of_epoch(epoch).await,
+            Err(failure) => return failure,
+        }
     }
 }
 
@@ -34,7 +45,10 @@ async fn load_and_serve(partition: &LoadedPartition) {
     loop {
         let began = clock::stopwatch_nanos();
         match load(partition).await {
-            Ok(stored) => partition.serve(&stored),
+            Ok(stored) => {
+                warn_of_missing_records(partition, &stored);
+                partition.serve(&stored);
+            }
             Err(failure) => return partition.end(&failure),
         }
         let nanos = clock::stopwatch_nanos() - began;
@@ -47,6 +61,25 @@ async fn load_and_serve(partition: &LoadedPartition) {
             },
             never = write_dead_letters(partition) => match never {},
         }
+    }
+}
+
+/// The stored start offset never falls, also if a power loss or an unclean election has cut the log.
+fn warn_of_missing_records(partition: &LoadedPartition, stored: &StoredState) {
+    let after_last = stored
+        .batches
+        .last()
+        .map(|it| it.last_offset.saturating_add(1));
+    let state_end = after_last.unwrap_or(stored.start_offset);
+    let log_end = partition.replica.reader().log_end_offset();
+    if state_end > log_end
+        && let Some(line) = partition.services.log_limit.admit()
+    {
+        warn!(
+            group = &*partition.key.group, partition = %partition.replica.name,
+            state_end, log_end, omitted = line.omitted,
+            "a share group is ahead of its log and will skip new records, unless its offsets are reset"
+        );
     }
 }
 
@@ -88,7 +121,15 @@ async fn read_state(partition: &LoadedPartition) -> Result<StoredState, Refusal>
 /// The offset at which `share.auto.offset.reset` lets a group begin.
 async fn first_offset(partition: &LoadedPartition, latest: i64) -> Result<i64, PartitionFault> {
     let (replica, settings) = (&partition.replica, partition.settings());
-    let reader = replica.reader().clone();
+    let (reader, epoch) = (replica.reader().clone(), partition.leader_epoch);
+    // The previous leader may have had a higher high watermark, up to the end of its records (KIP-207).
+    let inherited = reader
+        .end_offset_of_epoch(LeaderEpoch(epoch.0 - 1))
+        .end_offset;
+    if latest < inherited && settings.offset_reset != OffsetReset::Earliest {
+        wait_until_committed(replica, inherited, epoch).await?;
+    }
+    let latest = latest.max(inherited);
     let age = match settings.offset_reset {
         OffsetReset::Latest => return Ok(latest),
         OffsetReset::Earliest => return Ok(reader.log_start_offset()),

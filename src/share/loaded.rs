@@ -1,4 +1,4 @@
-//! A share partition on its leader, from its load to the end of the leader epoch or of the group's
+//! A share partition on its leader, from its load to the end of the leadership or of the group's
 //! last session.
 //!
 //! One write to the share coordinator is under way at a time, and the next one carries all changes
@@ -6,7 +6,7 @@
 //! woken where the coordinator responds at once. `driver` does everything that has to wait.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
@@ -41,11 +41,13 @@ pub(super) struct Services {
     pub(super) log_limit: LogLimit,
 }
 
-/// A share partition that this broker serves in one leader epoch.
+/// A share partition that this broker serves.
 pub(crate) struct LoadedPartition {
     pub(super) key: SharePartitionKey,
     pub(crate) replica: Arc<Partition>,
+    /// The epoch of the load, which all requests to the share coordinator have.
     pub(super) leader_epoch: LeaderEpoch,
+    led_until: AtomicI32,
     pub(super) services: Arc<Services>,
     topic_counts: Arc<OperationCounts>,
     pub(super) queue: Arc<FetchQueue>,
@@ -152,6 +154,7 @@ impl LoadedPartition {
             },
             replica,
             leader_epoch,
+            led_until: AtomicI32::new(leader_epoch.0),
             services,
             topic_counts,
             queue: FetchQueue::new(move || log.high_watermark()),
@@ -250,13 +253,17 @@ impl LoadedPartition {
         Ok(Some(changed))
     }
 
-    /// Fails unless this broker still leads the partition in the epoch of the load.
-    pub(super) fn check_leader(&self) -> Result<(), Failure> {
-        match self.replica.check_leader(-1) {
-            Ok(role) if role.leader_epoch == self.leader_epoch => Ok(()),
-            Ok(_) => Err(Failure::NOT_LEADER),
-            Err(fault) => Err(Failure::Partition(fault)),
+    /// Returns the current leader epoch, if this broker has led in every epoch since the load. A
+    /// reassignment raises the epoch without another leader, and the locks then stay.
+    pub(super) fn check_leader(&self) -> Result<LeaderEpoch, Failure> {
+        let role = self.replica.check_leader(-1).map_err(Failure::Partition)?;
+        let (epoch, led) = (role.leader_epoch.0, self.led_until.load(Ordering::Acquire));
+        match epoch.saturating_sub(led) {
+            ..=0 => {}
+            1 => _ = self.led_until.fetch_max(epoch, Ordering::AcqRel),
+            2.. => return Err(Failure::NOT_LEADER),
         }
+        Ok(role.leader_epoch)
     }
 
     pub(super) fn count(&self, operation: Operation) {

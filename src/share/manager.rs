@@ -180,7 +180,7 @@ impl ShareManager {
         let group = group.ok_or(Failure::NOT_LEADER)?;
         let id = (replica.topic_id, replica.name.partition);
         if let Some(loaded) = group.partitions.get(&id)
-            && loaded.leader_epoch == role.leader_epoch
+            && (loaded.leader_epoch == role.leader_epoch || loaded.check_leader().is_ok())
             && !loaded.has_ended()
         {
             return Ok(loaded.clone());

@@ -7,14 +7,17 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
 use kafka_protocol::messages::initialize_share_group_state_request::{
     InitializeStateData, PartitionData,
 };
 use kafka_protocol::messages::share_fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
-    FindCoordinatorRequest, InitializeShareGroupStateRequest, ShareFetchRequest,
-    ShareFetchResponse, UpdateFeaturesRequest,
+    AlterPartitionReassignmentsRequest, FindCoordinatorRequest, InitializeShareGroupStateRequest,
+    ShareFetchRequest, ShareFetchResponse, UpdateFeaturesRequest,
 };
 use protocol_tests::dev::DevCluster;
 use protocol_tests::metrics::MetricsEndpoint;
@@ -466,6 +469,19 @@ fn records_between_two_consumers_of_a_new_group_are_delivered() {
 }
 
 #[test]
+fn a_group_that_is_ahead_of_its_log_is_reported() {
+    skip_unless_barnabas!();
+    let (broker, mut client) = start(&[]);
+    let partition = create_queue(&mut client, 2);
+    produce(&mut client, 1);
+    let mut session = Session::new(&broker, GROUP, partition);
+    assert_eq!(session.fetch().acquired, []);
+    broker.wait_for_log("a share group is ahead of its log");
+    produce(&mut client, 2);
+    assert_eq!(session.fetch_some().acquired, [(2..=2, 1)]);
+}
+
+#[test]
 fn a_group_begins_at_the_log_start_or_at_an_age() {
     let (broker, mut client) = start(&[]);
     let partition = create_queue(&mut client, -1);
@@ -649,20 +665,36 @@ fn metrics_count_records_and_sessions_and_end_with_their_topic() {
 }
 
 #[test]
-fn a_waiting_fetch_is_referred_to_the_new_leader() {
+fn locks_outlast_a_reassignment_and_a_waiting_fetch_is_referred_to_a_new_leader() {
     skip_unless_barnabas!();
     let dev = DevCluster::start_with(
-        2,
+        3,
         &[
             "--override",
             "share.coordinator.state.topic.num.partitions=1",
         ],
     );
-    dev.create_topic_on(TOPIC, &[1, 2]);
+    dev.create_topic_on(TOPIC, &[1, 2, 3]);
     let mut client = dev.connect(1);
     let partition = (client.topic_id_and_partition_count(TOPIC).0, 0);
     let coordinator = share_coordinator(&mut client);
     initialize(&mut dev.connect(coordinator), partition, 1, 0);
+    produce(&mut client, 1);
+    let mut session = Session::on(dev.connect(1), GROUP, partition);
+    session.fetch_some();
+    let replicas = ReassignablePartition::default().with_replicas(Some(vec![1.into(), 2.into()]));
+    let topic = ReassignableTopic::default()
+        .with_name(wire::topic_name(TOPIC))
+        .with_partitions(vec![replicas]);
+    client.call(
+        0,
+        &AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]),
+    );
+    wait_until("the leader epoch has risen", || {
+        client.call(12, &wire::metadata(TOPIC)).topics[0].partitions[0].leader_epoch == 1
+    });
+    assert_eq!(session.acknowledge(&[(0..=0, ACCEPT)]), 0);
+
     let waiting = request(0, [partition]).with_max_wait_ms(FOREVER_MS);
     client.send(&wire::frame(1, 1, &waiting)).unwrap();
     dev.post(
