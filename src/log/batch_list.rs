@@ -154,7 +154,14 @@ fn list_headers(
 ) -> Result<Vec<Option<i64>>, Fault> {
     let (mut producers, mut end) = (Vec::new(), range.offsets.start);
     let mut scan = segment.scan_from(position, HEADER_LEN)?;
-    while let Some(found) = segment.next_batch(&mut scan)? {
+    loop {
+        let found = match segment.next_batch(&mut scan) {
+            Ok(Some(found)) => found,
+            Ok(None) => break,
+            // The batches before a damaged one are still delivered.
+            Err(fault) if fault.is_corruption() && !list.is_empty() => break,
+            Err(fault) => return Err(fault),
+        };
         let in_transaction = found
             .header
             .filter(|it| it.is_transactional() && !it.is_control());
@@ -266,6 +273,19 @@ mod tests {
         check(&log.reader());
         drop(log);
         check(&open_crashed(dir.path(), LogConfig::default()).reader());
+    }
+
+    #[test]
+    fn a_list_ends_before_a_damaged_header() {
+        let dir = TempDir::new();
+        let mut log = open_crashed(dir.path(), LogConfig::default());
+        let size = [(); 3].map(|()| append(&mut log, &batch(1, 1)).size)[0] as u64;
+        let segment = log.reader().segment_files()[0].clone();
+        segment.drop_recent_batches(true);
+        let (file, magic) = (segment.log.open_for_writing().unwrap(), 2 * size + 16);
+        file.write_all_at(&[9], magic).unwrap();
+        assert_eq!(ends(&log.reader(), &range(0..3, 99, 99_999)), [1, 2]);
+        assert!(log.reader().list_batches(&range(2..3, 99, 99_999)).is_err());
     }
 
     #[test]

@@ -101,7 +101,13 @@ impl SharePartition {
     ) -> Result<Tally, Refusal> {
         let mut parts = Vec::new();
         let mut batches = acknowledgements.0.iter();
-        let checked = batches.try_for_each(|it| self.check_batch(member, it, &mut parts));
+        let lost = self
+            .lost_locks
+            .iter()
+            .filter(|(loser, _)| **loser == *member);
+        let mut lost: Vec<_> = lost.map(|(_, offsets)| offsets.clone()).collect();
+        lost.sort_unstable_by_key(|it| it.start);
+        let checked = batches.try_for_each(|it| self.check_batch((member, &lost), it, &mut parts));
         if checked.is_err() {
             parts.retain(|(_, kind)| *kind == AcknowledgeType::Renew);
         }
@@ -128,20 +134,19 @@ impl SharePartition {
         checked.map(|()| tally)
     }
 
-    /// Adds the offsets of a batch that are in the window to `parts`, if the member holds them.
+    /// Adds the offsets of a batch that are in the window to `parts`, if the member holds them. The
+    /// ranges that it has `lost` are ascending and disjoint.
     fn check_batch(
         &self,
-        member: &str,
+        (member, lost): (&str, &[Range<i64>]),
         batch: &AcknowledgementBatch,
         parts: &mut Vec<Part>,
     ) -> Result<(), Refusal> {
         let (start, end) = (self.window.start(), self.window.end());
         let (first, last) = (batch.first_offset, batch.last_offset);
         // Below the start offset, Kafka also confirms a record that another member has finished.
-        let mut lost = self.lost_locks.iter();
-        if first < start
-            && lost.any(|(loser, it)| **loser == *member && it.start <= last && first < it.end)
-        {
+        let next_lost = lost.get(lost.partition_point(|it| it.end <= first));
+        if first < start && next_lost.is_some_and(|it| it.start <= last) {
             return Err(invalid_state(OFFSET_NOT_ACQUIRED));
         }
         if last < start {
