@@ -206,10 +206,6 @@ fn new_topic(config: &BrokerConfig, is_single: bool, name: &str) -> CreatableTop
                 ("retention.ms", "-1".to_owned()),
                 ("segment.bytes", segment_bytes.to_string()),
             ];
-            // Kafka lets the limit of the broker delete the only snapshot of a share partition.
-            let size_limit =
-                (config.log_retention_bytes >= 0).then(|| ("retention.bytes", "-1".into()));
-            let configs = configs.into_iter().chain(size_limit).collect();
             (
                 config.share_coordinator_state_topic_num_partitions,
                 factor,

@@ -145,6 +145,11 @@ impl ControllerState {
         }
         if level > 0 && self.is_alone() {
             records.extend(self.feature_level_records(SHARE_VERSION, DEAD_LETTERS_LEVEL));
+            warn!(
+                "raising {SHARE_VERSION} to {DEAD_LETTERS_LEVEL} for a dead-letter topic; before a \
+                 return to Kafka 4.1 or an earlier release of Barnabas, run `barnabas features \
+                 downgrade --feature {SHARE_VERSION}=1`"
+            );
             return;
         }
         warn!(

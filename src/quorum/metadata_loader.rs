@@ -12,6 +12,7 @@ use tokio::sync::watch;
 
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::changes::Changes;
+use crate::metadata::image::features::{DEAD_LETTERS_LEVEL, SHARE_VERSION};
 use crate::metadata::record::Record;
 use crate::os::clock;
 use crate::protocol::records::batch::Batch;
@@ -136,6 +137,7 @@ pub(super) struct MetadataLoader {
     image: MetadataImage,
     position: ImagePosition,
     publisher: Arc<ImagePublisher>,
+    needs_snapshot: bool,
 }
 
 /// The position of the metadata image in the log.
@@ -153,6 +155,7 @@ impl MetadataLoader {
             image: MetadataImage::default(),
             position: ImagePosition::default(),
             publisher,
+            needs_snapshot: false,
         }
     }
 
@@ -234,6 +237,12 @@ impl MetadataLoader {
         if self.position.last_timestamp >= self.publisher.created_ms {
             self.publisher.counts.lock().count_change(&record);
         }
+        if let Record::FeatureLevel(it) = &record
+            && it.name == SHARE_VERSION
+            && self.image.features.feature_level(SHARE_VERSION) >= DEAD_LETTERS_LEVEL
+        {
+            self.needs_snapshot |= it.feature_level < DEAD_LETTERS_LEVEL;
+        }
         let replayed = self.image.replay_and_track(&record, changes);
         replayed.map_err(|contradiction| unreadable(contradiction.into()))
     }
@@ -254,9 +263,16 @@ impl MetadataLoader {
         self.image
     }
 
+    /// Whether the log since the last snapshot has left a level that Kafka 4.1 lacks. That release
+    /// refuses the record of such a level whatever follows it, but starts from the newest snapshot.
+    pub(super) fn needs_snapshot(&self) -> bool {
+        self.needs_snapshot
+    }
+
     /// Returns the image for a snapshot, or `None` during a metadata transaction, which a snapshot
     /// cannot contain.
-    pub(super) fn image_for_snapshot(&self) -> Option<MetadataImage> {
+    pub(super) fn image_for_snapshot(&mut self) -> Option<MetadataImage> {
+        self.needs_snapshot &= self.image.in_transaction();
         (!self.image.in_transaction()).then(|| self.image.clone())
     }
 }

@@ -13,10 +13,10 @@ use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableT
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{CreateTopicsRequest, ProduceRequest, TopicName};
 use tokio::sync::Semaphore;
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 
 use super::batch::{BATCH_BYTES, DeadRange, LetterBatch, Letters, Originals};
-use crate::base::{NodeId, TopicId, TopicPartition};
+use crate::base::{Backoff, NodeId, TopicId, TopicPartition};
 use crate::client::{ConnectionPool, ControllerChannel, NodeConnector};
 use crate::config::options::Options;
 use crate::config::share::{ACCEPTS_DEAD_LETTERS, is_true};
@@ -34,6 +34,8 @@ use crate::replica::{RejectionReason, TransactionVerification};
 /// The time for the creation of a topic, and for the followers of a batch.
 const TIMEOUT_MS: u16 = 5000;
 const TIMEOUT: Duration = Duration::from_millis(TIMEOUT_MS as u64);
+/// The first interval at which a new topic is looked for.
+const POLL_DELAY: Duration = Duration::from_millis(2);
 /// The most batches that are in memory at once.
 const BATCHES_MAX: usize = 32;
 /// The most originals that are read at once. Each may be decompressed.
@@ -74,7 +76,6 @@ enum Failure {
     TooLarge,
     #[error("it refuses the records: {0}")]
     Refused(String),
-    /// The cause usually passes within seconds.
     #[error("its leader is not available")]
     NoLeader,
     #[error("the original records cannot be read")]
@@ -150,13 +151,11 @@ impl DeadLetterWriter {
         };
         failures.fetch_add(1, Ordering::Relaxed);
         let (group, partition) = (&*key.group, &letters.source);
-        let is_passing = matches!(failure, Failure::NoLeader | Failure::NoSource);
-        match !is_passing && self.failure_log.is_due() {
-            true => warn!(
+        if self.failure_log.is_due() {
+            warn!(
                 group, %partition, %topic,
                 "a share group waits for its dead-letter topic, because {failure}"
-            ),
-            false => debug!(group, %partition, %topic, %failure, "dead letters are not written"),
+            );
         }
         Err(NotWritten {
             first_missing: letters.next_offset,
@@ -177,7 +176,7 @@ impl DeadLetterWriter {
     ) -> Result<(), Failure> {
         let target = match self.target(topic, letters.source.partition) {
             Err(Failure::Missing) => {
-                self.create_topic(topic).await?;
+                self.create_topic(topic, letters.source.partition).await?;
                 self.target(topic, letters.source.partition)?
             }
             found => found?,
@@ -239,8 +238,8 @@ impl DeadLetterWriter {
         })
     }
 
-    /// Creates the topic if the options allow that. Fails until this broker knows the topic.
-    async fn create_topic(&self, name: &str) -> Result<(), Failure> {
+    /// Creates the topic if the options allow that. Waits a while until this broker has applied it.
+    async fn create_topic(&self, name: &Arc<str>, source_index: i32) -> Result<(), Failure> {
         if !(self.options.current().config).errors_deadletterqueue_auto_create_topics_enable {
             return Err(Failure::Missing);
         }
@@ -256,7 +255,7 @@ impl DeadLetterWriter {
         let config = self.options.current();
         let replicas = config.config.default_replication_factor.try_into();
         let topic = CreatableTopic::default()
-            .with_name(TopicName(name.to_owned().into()))
+            .with_name(TopicName(name.to_string().into()))
             .with_num_partitions(config.config.num_partitions)
             .with_replication_factor(replicas.unwrap_or(i16::MAX))
             .with_configs(options.into());
@@ -267,7 +266,7 @@ impl DeadLetterWriter {
         let response = response.map_err(|error| Failure::NotCreated(error.to_string()))?;
         for result in response.topics {
             match ErrorCode::check(result.error_code) {
-                Ok(()) => info!(topic = name, "created a dead-letter topic"),
+                Ok(()) => info!(topic = &**name, "created a dead-letter topic"),
                 Err(ErrorCode::TopicAlreadyExists) => {}
                 Err(code) => {
                     let why = result
@@ -278,10 +277,18 @@ impl DeadLetterWriter {
                 }
             }
         }
-        match (self.leaders.image)().topics.topic_by_name(name) {
-            Some(_) => Ok(()),
-            None => Err(Failure::NoLeader),
+        let is_served = || match self.target(name, source_index) {
+            Ok(it) if it.leader == self.node => {
+                let partition = self.replicas.partition(it.topic_id, it.name.partition);
+                partition.is_some_and(|it| it.check_leader(-1).is_ok())
+            }
+            found => !matches!(found, Err(Failure::Missing)),
+        };
+        let (deadline, mut backoff) = (clock::now() + TIMEOUT, Backoff::doubling(POLL_DELAY));
+        while !is_served() && clock::now() < deadline {
+            clock::sleep(backoff.next_delay(64 * POLL_DELAY)).await;
         }
+        Ok(())
     }
 
     async fn batch_with_originals(

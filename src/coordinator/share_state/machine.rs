@@ -157,6 +157,12 @@ impl StateMachine {
             return Err(ErrorCode::FencedStateEpoch.into());
         }
         self.require_partition(&request.key)?;
+        // A late copy of a repeated request must not discard what consumers have done since.
+        if request.start_offset == NO_START_OFFSET
+            && before.is_some_and(|it| it.state_epoch == request.state_epoch)
+        {
+            return Ok(());
+        }
         let value = ShareSnapshotValue {
             snapshot_epoch: before.map_or(0, |it| it.snapshot_epoch.wrapping_add(1)),
             state_epoch: request.state_epoch,

@@ -187,6 +187,20 @@ fn a_read_fences_earlier_leaders_and_an_initialization_all_of_them() {
 }
 
 #[test]
+fn a_repeated_first_initialization_keeps_the_progress() {
+    let mut story = Story::new();
+    let first = InitializeState {
+        key: key(0),
+        state_epoch: 3,
+        start_offset: -1,
+    };
+    story.sends(first.clone()).unwrap();
+    story.sends(write(key(0), 12, &[])).unwrap();
+    story.sends(first).unwrap();
+    assert_eq!(story.reads(key(0), 0).unwrap().start_offset, 12);
+}
+
+#[test]
 fn a_late_write_lowers_neither_the_start_offset_nor_a_state() {
     let mut story = Story::new();
     story.initializes(key(0), 3).unwrap();

@@ -1,8 +1,8 @@
 //! The client of the share coordinators, for the group coordinator and the leaders of partitions
 //! (`PersisterStateManager`). The coordinator of this node is called directly.
 //!
-//! A request is repeated while its coordinator moves, loads or cannot be reached, which is safe for
-//! all of them. After [`RETRY_TIME`] it fails with COORDINATOR_NOT_AVAILABLE, although it may have
+//! A request is repeated while its coordinator moves, loads or cannot be reached, which is safe as
+//! long as two resets have different state epochs. After [`RETRY_TIME`] it fails with COORDINATOR_NOT_AVAILABLE, although it may have
 //! taken effect.
 
 use std::collections::BTreeMap;
@@ -243,6 +243,12 @@ fn not_available(last: Refusal) -> Refusal {
     )
 }
 
+/// Earlier releases of Barnabas register the level 1 of share groups, but lack their APIs.
+fn no_response(node: NodeId) -> Refusal {
+    let why = format!("Broker {node} does not respond, or its release has no share coordinator.");
+    Refusal::new(ErrorCode::NetworkException, why)
+}
+
 /// Sends requests of one group to another broker, once.
 async fn call_remote<C: StateCall>(
     brokers: Arc<LeaderConnections>,
@@ -268,7 +274,7 @@ async fn call_remote<C: StateCall>(
         let found = outcomes.get(&(call.key().topic_id, call.key().partition));
         found
             .cloned()
-            .unwrap_or_else(|| Err(ErrorCode::NetworkException.into()))
+            .unwrap_or_else(|| Err(no_response(node)))
     };
     calls.iter().map(result_of).collect()
 }

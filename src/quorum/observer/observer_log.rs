@@ -143,6 +143,7 @@ impl ObserverLog {
             .shared
             .settings
             .is_snapshot_due(self.bytes_since_snapshot, age)
+            && !self.loader.needs_snapshot()
         {
             return Ok(());
         }

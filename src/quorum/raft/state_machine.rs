@@ -60,7 +60,7 @@ impl StateMachine {
         if let Some(leader) = batches.into_iter().rev().find_map(leader_change_in) {
             self.shared.applied_leader.send_replace(leader);
         }
-        if self.is_snapshot_due() {
+        if self.is_snapshot_due() || self.loader.needs_snapshot() {
             self.shared.snapshot_due.notify_one();
         }
         let now = clock::now();

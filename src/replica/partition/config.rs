@@ -10,6 +10,7 @@ use crate::config::{BrokerConfig, CompressionType, OptionValues, TimestampType, 
 use crate::log::config::LogConfig;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::Resource;
+use crate::metadata::names::SHARE_GROUP_STATE_TOPIC;
 use crate::protocol::records::batch;
 use crate::protocol::records::compress::{Codec, Compression};
 use crate::replica::quota::lists::ThrottledReplicas;
@@ -101,7 +102,7 @@ pub(crate) fn partition_config(
     let topic_overrides = image.configs.options_of(&Resource::topic(topic));
     let topic_overrides =
         topic_overrides.map_or_else(OptionValues::new, |own| OptionValues::clone(own));
-    read_partition_config(&current, &topic_overrides).unwrap_or_else(|| {
+    let mut config = read_partition_config(&current, &topic_overrides).unwrap_or_else(|| {
         // A later release may have stored settings that this one does not support.
         tracing::warn!(
             topic,
@@ -109,7 +110,14 @@ pub(crate) fn partition_config(
         );
         read_partition_config(&current, &OptionValues::new())
             .expect("the broker's own options were read at its start")
-    })
+    });
+    if topic == SHARE_GROUP_STATE_TOPIC {
+        // Only its coordinator may delete records of this topic, whatever the options say.
+        let log = Arc::make_mut(&mut config.log);
+        (log.retention_ms, log.retention_bytes) = (-1, -1);
+        (log.compact, log.delete) = (false, true);
+    }
+    config
 }
 
 fn read_partition_config(

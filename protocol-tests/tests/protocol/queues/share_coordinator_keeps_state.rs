@@ -7,7 +7,9 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
+use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
+    UpdateFeaturesRequest,
     DeleteShareGroupStateRequest, DescribeConfigsRequest, FindCoordinatorRequest,
     IncrementalAlterConfigsRequest, InitializeShareGroupStateRequest, ReadShareGroupStateRequest,
     ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
@@ -18,13 +20,13 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Encodable, Request};
 use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::cluster::Cluster;
-use protocol_tests::log_dirs::utf8;
+use protocol_tests::log_dirs::{names_in, utf8};
 use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::recording::{Key, assert_same_as_kafka, functions_in};
 use protocol_tests::share::{SHARE, set_group_options};
 use protocol_tests::stock::mask_after;
 use protocol_tests::tool_comparison::prepare_node;
-use protocol_tests::topics::delete_topic;
+use protocol_tests::topics::{delete_topic, set_option};
 use protocol_tests::transactions::find_coordinator;
 use protocol_tests::transcript::Transcript;
 use protocol_tests::wait::wait_until;
@@ -203,7 +205,7 @@ fn converse(kind: BrokerKind) -> Transcript {
     let mut broker = prepare_node(kind, &[ONE_PARTITION]);
     broker.restart();
     let mut client = Connection::open(&broker);
-    let topic_id = client.create_topic_with_leaders("jobs", 3);
+    let topic_id = client.create_topic("jobs", 3);
     let share = Share(topic_id, 0);
     find_coordinator(&mut client, SHARE, &share.key());
     share.begin(&mut client, 10);
@@ -406,7 +408,7 @@ fn all_replicas_are_pruned_and_keep_the_state_through_failovers() {
 fn a_node_without_configuration_creates_the_topic_at_first_use_and_forgets_deleted_topics() {
     skip_unless_barnabas!();
     let (broker, metrics) =
-        MetricsEndpoint::start(&[&QUICK_PRUNING[..], &[("log.retention.bytes", "1")]].concat());
+        MetricsEndpoint::start(&QUICK_PRUNING);
     let mut client = Connection::open(&broker);
     let share = Share(client.create_topic_with_leaders("jobs", 1), 0);
     let log = broker.log_dir().join(format!("{STATE_TOPIC}-0"));
@@ -421,15 +423,6 @@ fn a_node_without_configuration_creates_the_topic_at_first_use_and_forgets_delet
         scrape.value(&series("num_partitions{state=\"active\"}")),
         1.0
     );
-    let resource = DescribeConfigsResource::default()
-        .with_resource_type(2)
-        .with_resource_name(str_bytes(STATE_TOPIC))
-        .with_configuration_keys(Some(vec![str_bytes("retention.bytes")]));
-    let described = client.call(
-        4,
-        &DescribeConfigsRequest::default().with_resources(vec![resource]),
-    );
-    assert_eq!(described.results[0].configs[0].value, Some(str_bytes("-1")));
 
     delete_topic(&mut client, "jobs");
     wait_until("the log is empty", || {
@@ -471,4 +464,42 @@ fn a_dead_letter_topic_raises_the_level_of_a_node_that_is_alone() {
         &[("errors.deadletterqueue.topic.name", "dlq.g")],
     );
     assert_eq!(levels(&mut client), (2, 2));
+
+    broker.wait_for_log("raising share.version to 2");
+
+    // Kafka 4.1 starts only from a snapshot that follows the record of level 2.
+    let level = FeatureUpdateKey::default()
+        .with_feature(str_bytes("share.version"))
+        .with_max_version_level(1)
+        .with_upgrade_type(2);
+    let downgrade = UpdateFeaturesRequest::default().with_feature_updates(vec![level]);
+    let has_snapshot = || {
+        let names = names_in(&broker.log_dir().join("__cluster_metadata-0"));
+        let is_snapshot = |it: &String| it.ends_with(".checkpoint") && !it.starts_with(&"0".repeat(20));
+        names.iter().any(is_snapshot)
+    };
+    assert!(!has_snapshot());
+    assert_eq!(client.call(2, &downgrade).error_code, 0);
+    assert_eq!(levels(&mut client), (1, 2));
+    wait_until("the metadata has a snapshot", has_snapshot);
+}
+
+#[test]
+fn retention_deletes_no_share_state() {
+    skip_unless_barnabas!();
+    let checks = [("log.retention.check.interval.ms", "20"), ("log.initial.task.delay.ms", "0")];
+    let broker = Broker::start_with(&[ONE_PARTITION, checks[0], checks[1]]);
+    let mut client = Connection::open(&broker);
+    let share = Share(client.create_topic_with_leaders("jobs", 1), 0);
+    find_coordinator(&mut client, SHARE, &share.key());
+    share.begin(&mut client, 7);
+    for topic in [STATE_TOPIC, "jobs"] {
+        set_option(&mut client, topic, "retention.ms", "1");
+    }
+    // The round that deletes the first record may have passed the other topic before.
+    for end in 1..=2 {
+        client.produce("jobs", -1, &[b"old"]);
+        wait_until("retention has run", || client.start_offset("jobs") == end);
+    }
+    assert_eq!(client.start_offset(STATE_TOPIC), 0);
 }
