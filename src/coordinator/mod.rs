@@ -18,7 +18,6 @@
 //! - `lag`: the offsets and timestamps from which the lag of groups is computed.
 //! - `leaders`: requests to other brokers.
 
-#[allow(dead_code, unused_imports, reason = "TEMPORARY: the callers follow")]
 pub(crate) mod dead_letters;
 pub(crate) mod entry;
 pub(crate) mod group;
@@ -32,9 +31,7 @@ mod markers;
 pub(crate) mod shards;
 mod share_changes;
 pub(crate) mod share_progress;
-#[allow(dead_code, unused_imports, reason = "TEMPORARY: the callers follow")]
 pub(crate) mod share_settings;
-#[allow(dead_code, unused_imports, reason = "TEMPORARY: the callers follow")]
 pub(crate) mod share_state;
 #[cfg(test)]
 pub(crate) mod testkit;

@@ -33,7 +33,6 @@ pub(crate) mod follower_fetch;
 pub(crate) mod frame;
 pub(crate) mod header;
 pub(crate) mod inspect;
-#[allow(dead_code, unused_imports, reason = "TEMPORARY: the callers follow")]
 pub(crate) mod newer;
 pub(crate) mod otlp;
 pub(crate) mod process_check;

@@ -272,9 +272,7 @@ async fn call_remote<C: StateCall>(
     }
     let result_of = |call: &C| {
         let found = outcomes.get(&(call.key().topic_id, call.key().partition));
-        found
-            .cloned()
-            .unwrap_or_else(|| Err(no_response(node)))
+        found.cloned().unwrap_or_else(|| Err(no_response(node)))
     };
     calls.iter().map(result_of).collect()
 }

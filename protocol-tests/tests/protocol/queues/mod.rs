@@ -1,5 +1,6 @@
 //! Share groups, for which the model is Apache Kafka 4.4.
 
+mod dead_letters_are_never_lost;
 mod leaders_hand_out_records;
 mod reported_share_bugs_are_absent;
 mod share_coordinator_keeps_state;

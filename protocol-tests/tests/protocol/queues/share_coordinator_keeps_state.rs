@@ -9,10 +9,9 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 };
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
-    UpdateFeaturesRequest,
     DeleteShareGroupStateRequest, DescribeConfigsRequest, FindCoordinatorRequest,
     IncrementalAlterConfigsRequest, InitializeShareGroupStateRequest, ReadShareGroupStateRequest,
-    ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
+    ReadShareGroupStateSummaryRequest, UpdateFeaturesRequest, WriteShareGroupStateRequest,
     delete_share_group_state_request as delete, initialize_share_group_state_request as initialize,
     read_share_group_state_request as read, read_share_group_state_summary_request as summary,
     write_share_group_state_request as write,
@@ -407,8 +406,7 @@ fn all_replicas_are_pruned_and_keep_the_state_through_failovers() {
 #[test]
 fn a_node_without_configuration_creates_the_topic_at_first_use_and_forgets_deleted_topics() {
     skip_unless_barnabas!();
-    let (broker, metrics) =
-        MetricsEndpoint::start(&QUICK_PRUNING);
+    let (broker, metrics) = MetricsEndpoint::start(&QUICK_PRUNING);
     let mut client = Connection::open(&broker);
     let share = Share(client.create_topic_with_leaders("jobs", 1), 0);
     let log = broker.log_dir().join(format!("{STATE_TOPIC}-0"));
@@ -475,7 +473,8 @@ fn a_dead_letter_topic_raises_the_level_of_a_node_that_is_alone() {
     let downgrade = UpdateFeaturesRequest::default().with_feature_updates(vec![level]);
     let has_snapshot = || {
         let names = names_in(&broker.log_dir().join("__cluster_metadata-0"));
-        let is_snapshot = |it: &String| it.ends_with(".checkpoint") && !it.starts_with(&"0".repeat(20));
+        let is_snapshot =
+            |it: &String| it.ends_with(".checkpoint") && !it.starts_with(&"0".repeat(20));
         names.iter().any(is_snapshot)
     };
     assert!(!has_snapshot());
@@ -487,7 +486,10 @@ fn a_dead_letter_topic_raises_the_level_of_a_node_that_is_alone() {
 #[test]
 fn retention_deletes_no_share_state() {
     skip_unless_barnabas!();
-    let checks = [("log.retention.check.interval.ms", "20"), ("log.initial.task.delay.ms", "0")];
+    let checks = [
+        ("log.retention.check.interval.ms", "20"),
+        ("log.initial.task.delay.ms", "0"),
+    ];
     let broker = Broker::start_with(&[ONE_PARTITION, checks[0], checks[1]]);
     let mut client = Connection::open(&broker);
     let share = Share(client.create_topic_with_leaders("jobs", 1), 0);
