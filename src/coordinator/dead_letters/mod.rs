@@ -7,4 +7,4 @@ mod batch;
 mod writer;
 
 pub(crate) use batch::{Cause, DeadRange};
-pub(crate) use writer::{DeadLetterWriter, NotWritten};
+pub(crate) use writer::DeadLetterWriter;

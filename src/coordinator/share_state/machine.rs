@@ -154,7 +154,7 @@ impl StateMachine {
         require_not_negative("state epoch", request.state_epoch)?;
         let before = self.states.get(&request.key).map(|it| &it.value);
         if before.is_some_and(|it| it.state_epoch > request.state_epoch) {
-            return Err(ErrorCode::FencedStateEpoch.into());
+            return Err(fenced_state_epoch());
         }
         self.require_partition(&request.key)?;
         // A late copy of a repeated request must not discard what consumers have done since.
@@ -214,7 +214,7 @@ impl StateMachine {
         let state = self.state_for_leader(&request.key, request.leader_epoch, "Write")?;
         let value = &state.value;
         if value.state_epoch > request.state_epoch {
-            return Err(ErrorCode::FencedStateEpoch.into());
+            return Err(fenced_state_epoch());
         }
         self.require_partition(&request.key)?;
         let (start_offset, delivery_complete_count) = progress_after(
@@ -413,6 +413,12 @@ fn snapshot(key: SharePartitionKey, value: ShareSnapshotValue) -> JournalEntry<S
 
 fn tombstone(key: &SharePartitionKey) -> JournalEntry<StateRecord> {
     JournalEntry::Record(StateRecord::Snapshot(key.clone(), None))
+}
+
+/// Kafka 4.4 has another message for this code than Kafka 4.1.
+fn fenced_state_epoch() -> Refusal {
+    let why = "The coordinator rejected the request because the state epoch did not match.";
+    Refusal::new(ErrorCode::FencedStateEpoch, why)
 }
 
 fn require_not_negative(name: &str, number: i32) -> Result<(), Refusal> {

@@ -23,6 +23,8 @@ use crate::os::random::TestRng;
 use crate::protocol::error::ErrorCode::{
     self, FencedLeaderEpoch, FencedStateEpoch, InvalidRequest, UnknownTopicOrPartition,
 };
+use crate::protocol::records::any_batch::{AnyBatch, AnyBatches};
+use crate::protocol::records::record::Records;
 
 const INTERVAL: Duration = Duration::from_secs(300);
 
@@ -353,6 +355,52 @@ fn a_replay_from_any_offset_up_to_the_pruned_one_yields_the_same_state() {
         );
         story.reloads();
     }
+}
+
+/// The segment that Kafka has written for the recording `share_coordinator` of the protocol tests,
+/// which also has the responses that are expected here.
+#[test]
+fn a_log_of_kafka_is_replayed_and_encoded_again_byte_for_byte() {
+    let mut machine = new_machine(&Arc::default());
+    let mut ranges_before_reset = Vec::new();
+    for batch in AnyBatches::new(include_bytes!("testdata/kafka-4.4.0.log")) {
+        let Ok(AnyBatch::Current(batch)) = batch else {
+            panic!("the segment is damaged");
+        };
+        for stored in Records::decompress(&batch, 0).unwrap().iter() {
+            let (key, value) = stored.map(|it| (it.key.unwrap(), it.value)).unwrap();
+            let record = StateRecord::decode(key, value).unwrap().unwrap();
+            assert_eq!((&record.key()[..], record.value().as_deref()), (key, value));
+            machine.replay(&JournalEntry::Record(record));
+            let first = &machine.states.values().next().unwrap().value;
+            if first.state_epoch == 3 {
+                ranges_before_reset.clone_from(&first.state_batches);
+            }
+        }
+    }
+    let expected = [
+        range(12, 19, 2, 1),
+        range(20, 24, 0, 1),
+        range(25, 26, 2, 2),
+        range(27, 27, 0, 1),
+        range(28, 35, 4, 1),
+        range(36, 40, 0, 1),
+        range(50, 51, 4, 5),
+    ];
+    assert_eq!(ranges_before_reset, expected);
+    let states = values(&machine).into_iter().map(|(key, it)| {
+        let epochs = (it.state_epoch, it.leader_epoch.0);
+        (
+            key.partition,
+            epochs,
+            it.start_offset,
+            it.delivery_complete_count,
+        )
+    });
+    assert_eq!(
+        Vec::from_iter(states),
+        [(0, (5, 3), 7, 0), (2, (3, 0), 4, 2)]
+    );
 }
 
 #[test]

@@ -11,7 +11,7 @@ use protocol_tests::share::{call_acknowledge, call_fetch};
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
 use protocol_tests::wire::{
     Connection, api_versions, create_topics, fetch, group_id, list_offsets, metadata, produce,
-    str_bytes, topic_name,
+    raw_frame, str_bytes, topic_name,
 };
 
 type SendRequest = Box<dyn Fn(&mut Connection, i16)>;
@@ -46,6 +46,7 @@ fn every_listed_api_version_gets_a_valid_response() {
     add_consumer_group_requests(&mut requests);
     add_share_session_requests(&mut requests);
     add_share_group_requests(&mut requests);
+    add_share_state_requests(&mut requests);
     add_offset_requests(&mut requests);
     let producer = TransactionalProducer::init(&mut client, "writer", TransactionVersion::V1);
     add_transaction_requests(&mut requests, producer.id);
@@ -84,6 +85,20 @@ fn add_share_session_requests(requests: &mut RequestsByApi) {
         call_acknowledge(client, &ShareAcknowledgeRequest::default(), renews).unwrap();
     };
     requests.insert(ShareAcknowledgeRequest::KEY, (1, Box::new(acknowledge)));
+}
+
+/// Without topics, all versions of these APIs have the same bytes.
+fn add_share_state_requests(requests: &mut RequestsByApi) {
+    for key in InitializeShareGroupStateRequest::KEY..=ReadShareGroupStateSummaryRequest::KEY {
+        let ask = move |client: &mut Connection, version| {
+            client
+                .send(&raw_frame(key, version, true, b"\x02g\x01\0"))
+                .unwrap();
+            let response = client.receive().unwrap().unwrap();
+            assert_eq!(response[4..], [0, 1, 0]);
+        };
+        requests.insert(key, (0, Box::new(ask)));
+    }
 }
 
 fn add_data_requests(requests: &mut RequestsByApi, topic_id: uuid::Uuid) {
