@@ -254,6 +254,18 @@ fn new_offsets_create_a_group_and_outlast_its_first_join() {
 }
 
 #[test]
+fn each_reset_has_a_higher_state_epoch() {
+    let mut story = share_group(&[]);
+    for epoch in 1..=3 {
+        story.group.sends(new_offsets("t", &[(0, 5)]));
+        story.executes_changes();
+        assert_eq!(story.states[&(topic_id("t"), 0)], (epoch, 5));
+        let first = story.group.new_records().remove(0);
+        assert!(matches!(first, GroupRecord::ShareGroupMetadata(..)));
+    }
+}
+
+#[test]
 fn a_failover_during_a_reset_keeps_the_new_offsets() {
     let mut story = empty_group();
     story.group.sends(new_offsets("t", &[(0, 5)]));

@@ -39,7 +39,8 @@ impl GroupMachine {
         req: &AlterShareOffsets,
     ) -> Option<Result<PartitionFailures, Refusal>> {
         let new = ShareGroup::new(req.group.clone());
-        let group = match self.groups.contains_key(&req.group) {
+        let exists = self.groups.contains_key(&req.group);
+        let group = match exists {
             true => self.idle_share_group(&req.group),
             false => Ok(&new),
         };
@@ -47,12 +48,15 @@ impl GroupMachine {
             Ok(group) if !req.topics.is_empty() => group,
             other => return Some(other.map(|_| PartitionFailures::new())),
         };
+        // Kafka keeps the epoch. A leader that has loaded an earlier reset is then not fenced.
+        let state_epoch = group.epoch.saturating_add(exists.into());
+        ctx.write(group.epoch_record(state_epoch, group.metadata_hash));
         let (mut stored, mut states) = (StoredPartitions::clone(&group.partitions), Vec::new());
         for (topic, (name, offsets)) in &req.topics {
             stored.begin_initializing((*topic, name), offsets.keys().copied());
             states.extend(offsets.iter().map(|(index, offset)| InitializeState {
                 key: key(&req.group, *topic, *index),
-                state_epoch: group.epoch,
+                state_epoch,
                 start_offset: *offset,
             }));
         }

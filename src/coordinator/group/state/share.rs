@@ -135,8 +135,12 @@ impl ShareGroup {
 
     /// The record that raises the group epoch.
     pub(crate) fn next_epoch_record(&self, metadata_hash: i64) -> GroupRecord {
+        self.epoch_record(self.epoch.saturating_add(1), metadata_hash)
+    }
+
+    pub(crate) fn epoch_record(&self, epoch: i32, metadata_hash: i64) -> GroupRecord {
         let value = ShareGroupMetadataValue {
-            epoch: self.epoch.saturating_add(1),
+            epoch,
             metadata_hash,
         };
         GroupRecord::ShareGroupMetadata(self.key(), Some(value))
