@@ -55,13 +55,9 @@ impl GroupCoordinator {
         persister: Arc<Persister>,
         tasks: Tasks,
     ) -> Self {
-        let retry_ms = options
-            .startup_config()
-            .group_share_initialize_retry_interval_ms;
         let effect_context = EffectContext {
             tasks: tasks.clone(),
             persister,
-            share_change_timeout: Duration::from_millis(u64::try_from(retry_ms).unwrap_or(0)),
         };
         let shard_options = shard_options(options.startup_config());
         let compression = shard_options.compression;
@@ -256,8 +252,6 @@ fn record_fits(partition: &Partition, record: &GroupRecord, compression: Compres
 pub(crate) struct EffectContext {
     tasks: Tasks,
     persister: Arc<Persister>,
-    /// After this time a change of share states counts as failed, and can be repeated.
-    share_change_timeout: Duration,
 }
 
 impl Hosted for GroupMachine {
@@ -283,9 +277,8 @@ impl Hosted for GroupMachine {
                 tasks.spawn("topics-of-patterns", resolved);
             }
             Effect::ChangeShareStates { group, change } => {
-                let (persister, timeout) =
-                    (context.persister.clone(), context.share_change_timeout);
-                let sent = share_changes::send(group, change, persister, timeout, machine.clone());
+                let persister = context.persister.clone();
+                let sent = share_changes::send(group, change, persister, machine.clone());
                 tasks.spawn_until_stopped("share-states-of-group", sent);
             }
         }

@@ -18,7 +18,6 @@ pub(super) async fn send(
     group: Arc<str>,
     change: StateChange,
     persister: Arc<Persister>,
-    timeout: Duration,
     machine: WeakHandle<GroupMachine>,
 ) {
     let keys = change.keys();
@@ -31,11 +30,10 @@ pub(super) async fn send(
         biased;
         // A further attempt could undo a change of the next coordinator.
         () = has_moved => return,
-        results = clock::timeout(timeout, execute(change, &persister)) => results,
+        results = execute(change, &persister) => results,
     };
-    let timed_out = || vec![Err(ErrorCode::CoordinatorNotAvailable.into()); keys.len()];
     let mut failures = PartitionFailures::new();
-    for (key, result) in keys.iter().zip(results.unwrap_or_else(|_| timed_out())) {
+    for (key, result) in keys.iter().zip(results) {
         if let Err(refusal) = result {
             let of_topic = failures.entry(key.topic_id).or_default();
             of_topic.insert(key.partition, refusal);

@@ -94,7 +94,8 @@ macro_rules! group_keys {
     /// The interval at which members of share groups send heartbeats.
     "group.share.heartbeat.interval.ms"
         group_share_heartbeat_interval_ms: i32 = "5000", AtLeast(1), ReadOnly;
-    /// The time after which a share partition whose initialization had no outcome is initialized again.
+    /// The time after which a failed initialization of a share partition is repeated. Values above one
+    /// second count as one second.
     "group.share.initialize.retry.interval.ms"
         group_share_initialize_retry_interval_ms: i32 = "30000", AtLeast(1), ReadOnly, Internal;
     /// The longest assignment interval that can be set for a share group.

@@ -112,7 +112,10 @@ fn members_and_start_offsets_outlast_a_crash_and_end_with_their_group() {
 #[test]
 fn new_members_get_partitions_with_their_first_response() {
     skip_unless_barnabas!();
-    let broker = Broker::start_with(&QUICK_GROUPS[..2]);
+    let broker = Broker::start_with(&[
+        QUICK_GROUPS[0],
+        ("group.share.initialize.retry.interval.ms", "1"),
+    ]);
     let mut client = Connection::open(&broker);
     client.create_topic_with_leaders("jobs", 2);
     let mut first = Member::join(&mut client, "first", &["jobs"]);

@@ -27,8 +27,9 @@ use crate::coordinator::share_state::{InitializeState, SharePartitionKey};
 use crate::machine::RequestId;
 use crate::protocol::error::{ErrorCode, Refusal};
 
-/// The least time between two attempts to initialize partitions, however many members a group has.
-const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The time between two attempts to initialize partitions, however many members a group has, unless
+/// `group.share.initialize.retry.interval.ms` is shorter.
+const RETRY_DELAY_MS: i32 = 1000;
 
 // Requests of administrators. Each returns `None` if its response waits for the change.
 impl GroupMachine {
@@ -206,10 +207,12 @@ impl GroupMachine {
         } else if stored != *group.partitions {
             ctx.write(stored.record(&id));
         }
+        let option_ms = self.config().group_share_initialize_retry_interval_ms;
+        let delay = Duration::from_millis(option_ms.min(RETRY_DELAY_MS).unsigned_abs().into());
         self.after_append(ctx, move |machine, ctx, appended| {
             if let Some(group) = machine.share_mut(&id) {
                 let has_failed = appended.is_err() || !failures.is_empty();
-                group.activity.retry_at = has_failed.then(|| ctx.now.instant + RETRY_DELAY);
+                group.activity.retry_at = has_failed.then(|| ctx.now.instant + delay);
             }
             for request_id in change.heartbeats {
                 ctx.respond(request_id, Answer::ShareHeartbeat(Ok(None)));
