@@ -17,6 +17,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::describe_groups_response::{
     DescribedGroup as GroupDescription, DescribedGroupMember,
@@ -364,12 +365,16 @@ pub(in crate::api) async fn delete(
     let refused = refused.map(|(group, code)| deletion_result(group, Err(code)));
     let delete = |groups| DeleteGroups { groups };
     let mut deleted = ctx.send_to_groups(&groups, delete).await;
+    // Each share group may wait for a share coordinator, so they wait together.
+    let mut shares = Vec::new();
     for (id, result) in groups.iter().zip(&mut deleted) {
         if *result == Ok(Err(ErrorCode::OperationNotAttempted)) {
             let group = to_arc_str(id);
-            *result = ctx.broker.groups.send(id, DeleteShareGroup { group }).await;
+            let sent = ctx.broker.groups.send(id, DeleteShareGroup { group });
+            shares.push(async move { *result = sent.await });
         }
     }
+    join_all(shares).await;
     let changes = groups.iter().zip(&deleted);
     let changes = changes.filter(|(_, result)| matches!(result, Ok(Ok(()))));
     ctx.requester()
@@ -382,7 +387,7 @@ pub(in crate::api) async fn delete(
 }
 
 /// Removes duplicates from a list of groups, so that each has one result.
-fn distinct_groups(groups: &[GroupId]) -> Vec<GroupId> {
+pub(super) fn distinct_groups(groups: &[GroupId]) -> Vec<GroupId> {
     let mut seen = HashSet::with_capacity(groups.len());
     let distinct = groups.iter().filter(|group| seen.insert(group.as_str()));
     distinct.cloned().collect()

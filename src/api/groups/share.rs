@@ -14,6 +14,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
+use super::classic::distinct_groups;
 use super::described::{authorize_assigned_topics, describe_groups};
 use crate::api::context::RequestContext;
 use crate::api::serve::{Refuse, Reply};
@@ -94,7 +95,8 @@ pub(in crate::api) async fn describe(
 ) -> Result<Reply<ShareGroupDescribeResponse>, Refusal> {
     check_enabled(&ctx)?;
     let describe = |groups| DescribeShareGroups { groups };
-    let found = describe_groups(&ctx, &request.group_ids, describe).await;
+    // A description is much larger than the id that asks for it, so repetitions get none.
+    let found = describe_groups(&ctx, &distinct_groups(&request.group_ids), describe).await;
     let groups = found.into_iter().map(|(id, found)| {
         let described = found.and_then(|group| described_group(&ctx, &id, &group));
         let requested = request.include_authorized_operations && described.is_ok();

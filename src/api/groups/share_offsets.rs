@@ -66,120 +66,114 @@ pub(in crate::api) async fn describe(
     request: Arc<DescribeShareGroupOffsetsRequest>,
 ) -> Result<Reply<DescribeShareGroupOffsetsResponse>, Refusal> {
     check_enabled(&ctx)?;
-    let mut response = DescribeShareGroupOffsetsResponse::default();
     // A few bytes ask for all partitions of a group, so repetitions get no further result.
     let mut whole = HashSet::new();
-    for group in &request.groups {
-        if group.topics.is_none() && !whole.insert(&group.group_id) {
-            continue;
+    let groups = request.groups.iter();
+    let groups = groups.filter(|it| it.topics.is_some() || whole.insert(&it.group_id));
+    let (mut selections, mut all) = (Vec::new(), BTreeMap::<Arc<str>, Assignment>::new());
+    for group in Vec::from_iter(groups) {
+        let selection = select(&ctx, group).await;
+        for (id, topic) in selection.iter().flatten() {
+            if let Ok(id) = id {
+                let of_group = all.entry(group.group_id.as_str().into()).or_default();
+                of_group.entry(*id).or_default().extend(&topic.partitions);
+            }
         }
-        response
-            .groups
-            .push(match describe_group(&ctx, group).await {
-                Ok(topics) => DescribedGroup {
-                    group_id: group.group_id.clone(),
-                    topics,
-                    ..Default::default()
-                },
-                Err(refusal) => refused_group(group, &refusal),
-            });
+        selections.push((group, selection));
     }
-    Ok(response.into())
-}
-
-async fn describe_group(
-    ctx: &RequestContext,
-    requested: &RequestedGroup,
-) -> Result<Vec<DescribedTopic>, Refusal> {
-    ctx.authorize(Operation::Describe, Resource::Group(&requested.group_id))?;
-    let group: Arc<str> = requested.group_id.as_str().into();
-    let Some(topics) = &requested.topics else {
-        return describe_all_topics(ctx, &group).await;
-    };
-    let may = |it: &&RequestedTopic| ctx.may(Operation::Describe, Resource::Topic(&it.topic_name));
-    let (allowed, denied): (Vec<_>, Vec<_>) = topics.iter().partition(may);
-    let id_of = |it: &RequestedTopic| Some(ctx.image().topics.topic_by_name(&it.topic_name)?.id);
-    let mut partitions = Assignment::new();
-    for (id, topic) in allowed.iter().filter_map(|it| Some((id_of(it)?, it))) {
-        partitions.entry(id).or_default().extend(&topic.partitions);
-    }
-    let found = read_progress(ctx, &group, &partitions).await;
-    let found = found.iter();
-    let found = BTreeMap::from_iter(found.map(|it| ((it.key.topic_id, it.key.partition), it)));
-    let allowed = allowed.into_iter().map(|topic| {
-        let id = id_of(topic).unwrap_or(TopicId::ZERO);
-        described_topic(topic, id, |index| {
-            described_partition(index, found.get(&(id, index)).copied())
-        })
-    });
-    let code = ErrorCode::TopicAuthorizationFailed;
-    let denied = denied.into_iter().map(|topic| {
-        described_topic(topic, TopicId::ZERO, |index| DescribedPartition {
-            error_code: code.code(),
-            error_message: Some(code.message().to_owned()),
-            ..described_partition(index, None)
-        })
-    });
-    Ok(allowed.chain(denied).collect())
-}
-
-/// Describes the initialized partitions of the topics that the client may see.
-async fn describe_all_topics(
-    ctx: &RequestContext,
-    group: &Arc<str>,
-) -> Result<Vec<DescribedTopic>, Refusal> {
-    let request = ListSharePartitions {
-        group: group.clone(),
-    };
-    let listed = ctx.broker.groups.send(group, request).await;
-    let listed = listed.map_err(|code| Refusal::new(code, code.message()))?;
-    let mut partitions = listed.unwrap_or_default();
-    partitions.retain(|id, _| {
-        let topic = ctx.image().topics.topic_by_id(*id);
-        topic.is_some_and(|it| ctx.visible(Resource::Topic(&it.name)))
-    });
-    let found = read_progress(ctx, group, &partitions).await;
-    let topics = found.chunk_by(|a, b| a.key.topic_id == b.key.topic_id);
-    let topics = topics.map(|all| DescribedTopic {
-        topic_name: all[0].partition.topic.to_string(),
-        topic_id: all[0].key.topic_id,
-        partitions: Vec::from_iter(
-            all.iter()
-                .map(|it| described_partition(it.key.partition, Some(it))),
-        ),
-    });
-    Ok(topics.collect())
-}
-
-async fn read_progress(ctx: &RequestContext, group: &Arc<str>, of: &Assignment) -> Vec<Progress> {
-    let mut found = share_progress::read(&ctx.broker.persister, ctx.image(), &[(group, of)]).await;
+    // All groups share the wait for a share coordinator or a leader that does not respond.
+    let all = Vec::from_iter(&all);
+    let mut found = share_progress::read(&ctx.broker.persister, ctx.image(), &all).await;
     if ctx.version >= 1 {
         share_progress::add_lags(&mut found, &ctx.broker.lag).await;
     }
-    found
+    let found = found
+        .iter()
+        .map(|it| ((&*it.key.group, it.key.topic_id, it.key.partition), it));
+    let found = BTreeMap::from_iter(found);
+    let groups = selections.into_iter().map(|(group, selection)| {
+        let topics = match selection {
+            Ok(topics) => topics.into_iter(),
+            Err(refusal) => return refused_group(group, &refusal),
+        };
+        let topics = topics.map(|(id, topic)| {
+            let progress = |index| {
+                found
+                    .get(&(group.group_id.as_str(), id.ok()?, index))
+                    .copied()
+            };
+            DescribedTopic {
+                topic_id: id.unwrap_or(TopicId::ZERO),
+                partitions: Vec::from_iter(
+                    (topic.partitions.iter()).map(|at| described_partition(*at, id, progress(*at))),
+                ),
+                topic_name: topic.topic_name,
+            }
+        });
+        DescribedGroup {
+            group_id: group.group_id.clone(),
+            topics: topics.collect(),
+            ..Default::default()
+        }
+    });
+    let response = DescribeShareGroupOffsetsResponse {
+        groups: groups.collect(),
+        throttle_time_ms: 0,
+    };
+    Ok(response.into())
 }
 
-fn described_topic(
-    topic: &RequestedTopic,
-    topic_id: TopicId,
-    describe: impl Fn(i32) -> DescribedPartition,
-) -> DescribedTopic {
-    DescribedTopic {
-        topic_name: topic.topic_name.clone(),
-        topic_id,
-        partitions: topic.partitions.iter().copied().map(describe).collect(),
+/// The id of a topic, which is zero for an unknown one, or why the client may not describe it.
+type TopicAccess = Result<TopicId, ErrorCode>;
+
+/// The topics of a request about one group; without any, the initialized ones that the client may see.
+async fn select(
+    ctx: &RequestContext,
+    requested: &RequestedGroup,
+) -> Result<Vec<(TopicAccess, RequestedTopic)>, Refusal> {
+    let (group, topics) = (requested.group_id.as_str(), &ctx.image().topics);
+    ctx.authorize(Operation::Describe, Resource::Group(group))?;
+    if let Some(named) = &requested.topics {
+        let named = named.iter().map(|it| {
+            let id = topics
+                .topic_by_name(&it.topic_name)
+                .map_or(TopicId::ZERO, |it| it.id);
+            let access = ctx.authorize(Operation::Describe, Resource::Topic(&it.topic_name));
+            (access.map(|()| id), it.clone())
+        });
+        return Ok(named.collect());
     }
+    let request = ListSharePartitions {
+        group: group.into(),
+    };
+    let listed = ctx.broker.groups.send(group, request).await;
+    let listed = listed.map_err(|code| Refusal::new(code, code.message()))?;
+    let visible = listed.into_iter().flatten().filter_map(|(id, partitions)| {
+        let name = &topics.topic_by_id(id)?.name;
+        let topic = RequestedTopic {
+            topic_name: name.to_string(),
+            partitions: Vec::from_iter(partitions),
+        };
+        ctx.visible(Resource::Topic(name))
+            .then_some((Ok(id), topic))
+    });
+    Ok(visible.collect())
 }
 
 /// As in Kafka, a partition whose state cannot be read has no start offset and no error.
-fn described_partition(partition_index: i32, found: Option<&Progress>) -> DescribedPartition {
+fn described_partition(
+    partition_index: i32,
+    access: TopicAccess,
+    found: Option<&Progress>,
+) -> DescribedPartition {
     let summary = found.and_then(|it| it.summary.as_ref().ok());
     DescribedPartition {
         partition_index,
         start_offset: summary.map_or(NO_START_OFFSET, |it| it.start_offset),
         leader_epoch: summary.map_or(0, |it| it.leader_epoch.0),
         lag: found.and_then(|it| it.lag).unwrap_or(-1),
-        ..Default::default()
+        error_code: access.err().map_or(0, ErrorCode::code),
+        error_message: access.err().map(|code| code.message().to_owned()),
     }
 }
 

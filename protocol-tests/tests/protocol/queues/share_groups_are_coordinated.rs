@@ -130,8 +130,10 @@ fn new_members_get_partitions_with_their_first_response() {
         });
         member
     });
-    let request = ShareGroupDescribeRequest::default().with_group_ids(vec![group_id("g")]);
-    let described = client.call(1, &request).groups.remove(0);
+    let request = ShareGroupDescribeRequest::default().with_group_ids(vec![group_id("g"); 2]);
+    let [described] = &client.call(1, &request).groups[..] else {
+        panic!("a group is described once");
+    };
     assert_eq!(described.members[0].member_id.as_str(), ann.id);
     let assigned = &described.members[0].assignment.topic_partitions[0];
     assert_eq!(assigned.topic_name, topic_name("jobs"));
