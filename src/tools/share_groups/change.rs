@@ -107,8 +107,17 @@ pub(super) async fn reset_offsets(
         false => stored.keys().cloned().collect(),
     };
     check_existence(cluster, &partitions).await?;
+    let is_unknown = |at: &&Partition| stored.get(*at).is_some_and(|it| it.start_offset < 0);
+    if matches!(scenario, Scenario::Current)
+        && let Some((topic, index)) = partitions.iter().find(is_unknown)
+    {
+        // A broker reports an absent share coordinator this way too. The end of the log in place
+        // of the offset would skip the whole backlog.
+        let message = format!("The current start offset of {topic}-{index} is not known.");
+        return Err(Exception::new("java.lang.IllegalStateException", message).into());
+    }
     let current = stored.into_iter().map(|(at, it)| (at, it.start_offset));
-    let current: Offsets = current.filter(|(_, offset)| *offset >= 0).collect();
+    let current: Offsets = current.collect();
     let offsets = new_offsets(cluster, id, &partitions, &current, &scenario).await?;
     if options.has("execute") && !offsets.is_empty() {
         alter_offsets(cluster, id, &offsets).await?;

@@ -4,7 +4,7 @@
 use std::fs;
 
 use protocol_tests::built_in_tools::{
-    assert_same_output_as_kafkas_tools, assert_same_output_for, sort_lines,
+    assert_same_output_as_kafkas_tools, assert_same_output_for, run_built_in_steps, sort_lines,
 };
 use protocol_tests::metrics::commit;
 use protocol_tests::share::Member;
@@ -94,9 +94,8 @@ fn share_groups(lines: &[&str]) -> Vec<ToolCall> {
 fn create_groups(broker: &Broker) {
     fs::write(broker.directory().join("offsets.csv"), "jobs,0,2\n").unwrap();
     let mut client = Connection::open(broker);
-    client.create_topic_with_leaders("jobs", 2);
-    client.create_topic_with_leaders("mail", 1);
-    client.produce("jobs", -1, &[b"0", b"1", b"2"]);
+    client.create_topic("jobs", 2);
+    client.create_topic("mail", 1);
     find_coordinator(&mut client, GROUP, "classic");
     let [_, idle] = ["busy", "idle"].map(|group| {
         let mut member = Member::new(group, &["jobs", "mail"]);
@@ -107,6 +106,7 @@ fn create_groups(broker: &Broker) {
         });
         member
     });
+    client.produce("jobs", -1, &[b"0", b"1", b"2"]);
     idle.leave(&mut client);
     commit(&mut client, "classic", "jobs", 1);
 }
@@ -163,4 +163,17 @@ fn share_groups_are_managed_as_with_kafka_share_groups() {
     let mut steps = calls("kafka-groups", &["--list", "--list --share"]);
     steps.extend(share_groups(&[READS, CHANGES, WRONG_OPTIONS].concat()));
     assert_same_output_as_kafkas_tools("built_in_share_groups", SOURCE, start, &steps, mask);
+}
+
+#[test]
+fn an_unknown_start_offset_is_not_reset_to_the_end() {
+    skip_unless_barnabas!();
+    let broker = Broker::start_with(SETTINGS);
+    create_groups(&broker);
+    let reset = share_groups(&["--reset-offsets --group idle --topic mail --to-current --execute"]);
+    let printed = run_built_in_steps(&broker, &reset).remove(0).stdout;
+    assert!(
+        printed.contains("start offset of mail-0 is not known"),
+        "{printed}"
+    );
 }
