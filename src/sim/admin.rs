@@ -1,5 +1,7 @@
 //! An administrator, who changes topics and features, moves replicas and leaders, and deletes old records.
 
+use std::rc::Rc;
+
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
@@ -26,15 +28,18 @@ use super::cluster::REPLICATION_FACTOR;
 use super::consumer::{CoordinatorKind, find_coordinator_of};
 use super::node::CONTROLLER_PORT;
 use super::producer;
-use super::topics::{METADATA_TOPIC, PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC, USED_PARTITIONS};
+use super::topics::{METADATA_TOPIC, PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC};
+use super::world::World;
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::metadata::image::features::KRAFT_VERSION;
-use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic};
+use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::os::sim;
 use crate::protocol::error::ErrorCode;
 
 /// How the names of the topics begin that are created during faults. They get no records.
 pub(super) const NEW_TOPIC_PREFIX: &str = "topic-";
+
+const COMPACTED_TOPICS: [&str; 2] = [GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC];
 
 /// The election type in ElectLeaders.
 const UNCLEAN_ELECTION: i8 = 1;
@@ -54,28 +59,28 @@ const TOPIC_ERRORS: &[ErrorCode] = &[
 
 /// Creates the topics for records and those of the coordinators.
 pub(super) async fn create_workload_topics(mut client: Client) {
-    let create = async |client: &mut Client| {
-        let partitions = if is_internal_topic(client.topic) {
-            1
-        } else {
-            PARTITIONS
-        };
-        create_topic(client, client.topic, partitions, REPLICATION_FACTOR).await;
-        client.leader(0).await
-    };
-    let mut topics = vec![TOPIC, TRANSACTIONAL_TOPIC];
+    let mut topics = vec![(TOPIC, PARTITIONS), (TRANSACTIONAL_TOPIC, PARTITIONS)];
     if sim::one_in(2) {
         // With small segments, coordinators move between replicas that are being compacted.
-        topics.extend([GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC]);
+        topics.extend(COMPACTED_TOPICS.map(|topic| (topic, 1)));
     }
-    for topic in topics {
-        Client::of_topic(&client.world, topic).retry(create).await;
+    for (topic, partitions) in topics {
+        ensure_topic(&client.world, topic, partitions).await;
     }
     for kind in [CoordinatorKind::Group, CoordinatorKind::Transaction] {
         client
             .retry(async |client| find_coordinator_of(client, kind).await)
             .await;
     }
+}
+
+/// Repeats the creation of a topic until its first partition has a leader.
+pub(super) async fn ensure_topic(world: &Rc<World>, topic: &'static str, partitions: i32) {
+    let create = async |client: &mut Client| {
+        create_topic(client, topic, partitions, REPLICATION_FACTOR).await;
+        client.leader(0).await
+    };
+    Client::of_topic(world, topic).retry(create).await;
 }
 
 /// Makes random changes until the repaired cluster has created a topic.
@@ -88,7 +93,8 @@ pub(super) async fn run(mut client: Client) {
             1 => delete_topic(&mut client).await,
             2 => delete_records(&mut Client::new(&world)).await,
             3 => producer::new_producer_id(&mut client).await.map(drop),
-            4 => upgrade_kraft_version(&mut client).await,
+            // This level moves the voters from the options into the metadata log.
+            4 => upgrade(&mut client, KRAFT_VERSION, 1).await,
             5 | 6 => elect_preferred_leaders(&mut client).await,
             _ => reassign(&mut client).await,
         };
@@ -113,7 +119,7 @@ pub(super) async fn create_topic(
     let small_segments = CreatableTopicConfig::default()
         .with_name(text("internal.segment.bytes"))
         .with_value(Some(text(sim::pick(&["500", "2000"]))));
-    let policy = if is_internal_topic(name) {
+    let policy = if COMPACTED_TOPICS.contains(&name) {
         "compact"
     } else {
         "delete"
@@ -165,17 +171,17 @@ async fn delete_records(client: &mut Client) -> Option<()> {
     client.call(leader, &request).await.map(drop)
 }
 
-/// Moves the voters from the options into the metadata log.
-async fn upgrade_kraft_version(client: &mut Client) -> Option<()> {
+/// Raises the level of a feature.
+pub(super) async fn upgrade(client: &mut Client, feature: &str, level: i16) -> Option<()> {
     let update = FeatureUpdateKey::default()
-        .with_feature(text(KRAFT_VERSION))
-        .with_max_version_level(1);
+        .with_feature(text(feature))
+        .with_max_version_level(level);
     let request = UpdateFeaturesRequest::default()
         .with_timeout_ms(SERVER_TIMEOUT_MS)
         .with_feature_updates(vec![update]);
     let response = client.call(client.any_broker(), &request).await?;
-    info!(code = response.error_code, "upgraded kraft.version");
-    // The leader refuses the upgrade until all voters have responded to it.
+    info!(code = response.error_code, "upgraded {feature}");
+    // The leader refuses an upgrade of kraft.version until all voters have responded to it.
     let expected = [ErrorCode::RequestTimedOut, ErrorCode::InvalidUpdateVersion];
     succeeded(response.error_code, &expected)
 }
@@ -265,7 +271,7 @@ async fn reassign(client: &mut Client) -> Option<()> {
     let mut brokers = client.world.cluster.brokers();
     let replicas = (0..REPLICATION_FACTOR).map(|_| brokers.swap_remove(sim::below(brokers.len())));
     let replicas: Vec<_> = replicas.collect();
-    let request = reassignment(sim::pick(USED_PARTITIONS), Some(&replicas));
+    let request = reassignment(sim::pick(client.world.busy_partitions), Some(&replicas));
     client.call(client.any_broker(), &request).await.map(drop)
 }
 

@@ -23,6 +23,8 @@ const OPTIONS: &str = "
     offsets.topic.num.partitions=1
     transaction.state.log.replication.factor=3
     transaction.state.log.num.partitions=1
+    share.coordinator.state.topic.num.partitions=2
+    share.coordinator.snapshot.update.records.per.snapshot=3
     log.index.size.max.bytes=1000
     log.index.interval.bytes=200
     metadata.log.max.record.bytes.between.snapshots=2000
@@ -49,6 +51,13 @@ const SHORT_TIMEOUTS: &str = "
     group.consumer.session.timeout.ms=2000
     group.consumer.min.heartbeat.interval.ms=500
     group.consumer.heartbeat.interval.ms=500
+    group.share.min.session.timeout.ms=2000
+    group.share.session.timeout.ms=2000
+    group.share.min.heartbeat.interval.ms=500
+    group.share.heartbeat.interval.ms=500
+    group.share.min.record.lock.duration.ms=1000
+    share.coordinator.state.topic.prune.interval.ms=700
+    share.coordinator.cold.partition.snapshot.interval.ms=1500
 ";
 
 /// The timeouts of all nodes.

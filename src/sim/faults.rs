@@ -12,7 +12,7 @@ use tracing::info;
 use super::client::Client;
 use super::cluster::{AllowedCrashes, Cluster};
 use super::node::{BROKER_PORT, CONTROLLER_PORT, SimNode};
-use super::topics::{METADATA_TOPIC, USED_PARTITIONS};
+use super::topics::METADATA_TOPIC;
 use super::world::World;
 use crate::os::sim::host::Crash;
 use crate::os::sim::net::{self, Detour, Link};
@@ -95,7 +95,7 @@ pub(super) async fn run(client: Client) {
 fn random_victim(world: &World) -> Rc<SimNode> {
     let partition = match sim::one_in(3) {
         true => (METADATA_TOPIC, 0),
-        false => sim::pick(USED_PARTITIONS),
+        false => sim::pick(world.busy_partitions),
     };
     match world.history.borrow().last_leader(partition) {
         Some(leader) if sim::one_in(2) => world.cluster.node(leader).clone(),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::group_history::GroupHistory;
+use super::share_history::ShareHistory;
 use super::transaction_history::TransactionHistory;
 
 /// The observations of all clients.
@@ -13,6 +14,7 @@ pub(super) struct History {
     leaders: BTreeMap<(String, i32, i32), i32>,
     pub(super) transactions: TransactionHistory,
     pub(super) groups: GroupHistory,
+    pub(super) shares: ShareHistory,
     /// The responses with records that consumers have had from followers.
     pub(super) follower_reads: usize,
     pub(super) producer_ids: BTreeSet<i64>,

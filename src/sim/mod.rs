@@ -8,8 +8,8 @@
 //! - `themes`: the families of faults, of which a seed has one
 //! - `faults`: random faults of all kinds
 //! - `client`: the connections and requests of a client
-//! - `topics`: the topics of the full workload
-//! - `producer`: its idempotent producers
+//! - `topics`: the topics of the workloads
+//! - `producer`: the idempotent producers of the full workload
 //! - `consumer`: its consumers
 //! - `admin`: its administrator
 //! - `transactional_producer`: its transactions
@@ -20,6 +20,10 @@
 //! - `write_history`: its records, and the losses that Kafka's design allows
 //! - `groups`: group members
 //! - `group_history`: their assignments
+//! - `share_consumer`: members of a share group
+//! - `share_session`: their fetches and acknowledgements
+//! - `share_history`: their deliveries and locks, checked as they arrive
+//! - `share_checks`: the options of that group, and its state at the end
 //! - `metadata_history`: checks of every metadata batch when a node applies it
 //! - `availability`: checks of the fencings and elections in these batches
 //! - `checks`: the state at the end
@@ -43,6 +47,10 @@ mod metadata_history;
 mod node;
 mod producer;
 mod seeds;
+mod share_checks;
+mod share_consumer;
+mod share_history;
+mod share_session;
 mod stored;
 mod themes;
 mod topics;
@@ -62,7 +70,7 @@ use tokio::task::{JoinError, JoinHandle};
 use self::client::Client;
 use self::cluster::Cluster;
 use self::themes::{Theme, Workload};
-use self::topics::PARTITIONS;
+use self::topics::{PARTITIONS, SHARE_PARTITIONS, USED_PARTITIONS};
 use self::world::{PROGRESS_TIMEOUT, World, complete_within};
 use crate::os::sim;
 use crate::os::sim::process::Process;
@@ -72,7 +80,12 @@ const FAULTS_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Runs a cluster with its disks in `dir`, and panics if a check fails. Returns a summary.
 async fn run(theme: &Theme, dir: &Path, acks: i16) -> String {
-    let world = World::new(Cluster::random(dir, theme.layouts, theme.timeouts));
+    let busy_partitions = match theme.workload {
+        Workload::Shares => SHARE_PARTITIONS,
+        Workload::Full | Workload::Groups | Workload::Light => USED_PARTITIONS,
+    };
+    let cluster = Cluster::random(dir, theme.layouts, theme.timeouts);
+    let world = World::new(cluster, busy_partitions);
     world.cluster.nodes.iter().for_each(|node| node.start());
     let hosts = world.cluster.client_hosts.iter();
     let processes = hosts.map(|host| Process::start(host, std::future::pending()));
@@ -87,10 +100,11 @@ async fn run(theme: &Theme, dir: &Path, acks: i16) -> String {
             clients.extend(groups::start(&world, &processes));
             clients
         }
+        Workload::Shares => start_share_workload(&world, &processes).await,
         Workload::Light if has_brokers => start_writers(&world, &processes).await,
         Workload::Light => Vec::new(),
     };
-    if theme.workload != Workload::Full {
+    if matches!(theme.workload, Workload::Groups | Workload::Light) {
         world.settle().await;
     }
     world.tolerate(&[], 0);
@@ -107,6 +121,9 @@ async fn run(theme: &Theme, dir: &Path, acks: i16) -> String {
             main.spawn(checks::check_full_workload(client())),
         )
         .await;
+    } else if theme.workload == Workload::Shares {
+        let checks = main.spawn(share_checks::check_share_group(client()));
+        complete("the final checks", checks).await;
     } else if has_brokers {
         complete(
             "the final checks",
@@ -145,6 +162,30 @@ async fn start_full_workload(
     clients
 }
 
+/// Returns the clients that end after the repair. The members of the share group go on.
+async fn start_share_workload(world: &Rc<World>, processes: &[Rc<Process>]) -> Vec<JoinHandle<()>> {
+    const MEMBERS: usize = 3;
+    let client = || Client::new(world);
+    let setup = processes[0].spawn(admin::create_workload_topics(client()));
+    complete("the start of the cluster", setup).await;
+    let setup = processes[0].spawn(share_checks::prepare(client()));
+    complete("the options of the share group", setup).await;
+
+    for _ in 0..MEMBERS {
+        sim::pick(processes).spawn(share_consumer::run(world.clone()));
+    }
+    let mut clients = vec![
+        processes[0].spawn(admin::run(client())),
+        sim::pick(processes).spawn(transactional_producer::run(world.clone(), "first")),
+    ];
+    for partition in 0..PARTITIONS {
+        for process in processes {
+            clients.push(process.spawn(producer::run(client(), partition, -1)));
+        }
+    }
+    clients
+}
+
 async fn start_writers(world: &Rc<World>, processes: &[Rc<Process>]) -> Vec<JoinHandle<()>> {
     world.settle().await;
     let setup = processes[0].spawn(writer::create_topic(Client::new(world)));
@@ -170,6 +211,7 @@ fn summary(world: &World, workload: Workload) -> String {
     match workload {
         Workload::Full => parts.push(history.transactions.to_string()),
         Workload::Groups => parts.push(history.groups.to_string()),
+        Workload::Shares => parts.push(history.shares.to_string()),
         Workload::Light => {}
     }
     if history.follower_reads > 0 {

@@ -53,6 +53,12 @@ impl TransactionHistory {
         );
     }
 
+    /// Whether a reader with read_committed has returned the record at this offset.
+    pub(super) fn is_visible(&self, partition: i32, offset: i64) -> bool {
+        let mut places = self.visible.iter();
+        places.any(|((_, index), at)| (*index, *at) == (partition, offset))
+    }
+
     pub(super) fn saw_aborted(&mut self, number: usize) {
         self.skipped.insert(number);
     }

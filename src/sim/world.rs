@@ -23,6 +23,8 @@ pub(super) const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) struct World {
     pub(super) cluster: Cluster,
+    /// The partitions whose leaders are the preferred victims of faults, and whose replicas move.
+    pub(super) busy_partitions: &'static [(&'static str, i32)],
     pub(super) history: RefCell<History>,
     pub(super) metadata: RefCell<MetadataHistory>,
     pub(super) writes: RefCell<Writes>,
@@ -34,9 +36,10 @@ pub(super) struct World {
 
 impl World {
     /// Creates the world, which checks all metadata that nodes apply from now on.
-    pub(super) fn new(cluster: Cluster) -> Rc<Self> {
+    pub(super) fn new(cluster: Cluster, busy_partitions: &'static [(&str, i32)]) -> Rc<Self> {
         let world = Rc::new(Self {
             cluster,
+            busy_partitions,
             history: RefCell::default(),
             metadata: RefCell::default(),
             writes: RefCell::default(),

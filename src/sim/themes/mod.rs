@@ -40,6 +40,8 @@ pub(super) enum Workload {
     Full,
     /// The `writer` and members of groups.
     Groups,
+    /// Producers of both kinds, members of a share group and an administrator.
+    Shares,
     /// The `writer`, if the cluster has brokers.
     Light,
 }
@@ -62,6 +64,11 @@ const MIXED: Theme = Theme {
 const GROUPS: Theme = Theme {
     name: "groups",
     workload: Workload::Groups,
+    ..MIXED
+};
+const SHARES: Theme = Theme {
+    name: "shares",
+    workload: Workload::Shares,
     ..MIXED
 };
 
@@ -123,7 +130,7 @@ const GROWING: [Layout; 4] = [
 const VOTERS: Theme = light_theme!("voters", voters::run, GROWING);
 
 /// The theme of each seed modulo the length of this list.
-const THEMES: [&Theme; 22] = [
+const THEMES: [&Theme; 24] = [
     &MIXED,
     &LINKS,
     &ADDRESSES,
@@ -146,6 +153,8 @@ const THEMES: [&Theme; 22] = [
     &OPTIONS,
     &VOTERS,
     &VOTERS,
+    &SHARES,
+    &SHARES,
 ];
 
 pub(super) fn of_seed(seed: u64) -> &'static Theme {
