@@ -10,15 +10,18 @@ use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use bytes::{Buf, Bytes};
+use kafka_protocol::messages::alter_share_group_offsets_request::{
+    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
 use kafka_protocol::messages::describe_share_group_offsets_request::{
     DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
 };
 use kafka_protocol::messages::share_acknowledge_request::{AcknowledgePartition, AcknowledgeTopic};
 use kafka_protocol::messages::share_fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{
-    DescribeShareGroupOffsetsRequest, ShareAcknowledgeRequest, ShareAcknowledgeResponse,
-    ShareFetchRequest, ShareFetchResponse, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
-    share_acknowledge_request, share_fetch_request,
+    AlterShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest, ShareAcknowledgeRequest,
+    ShareAcknowledgeResponse, ShareFetchRequest, ShareFetchResponse, ShareGroupHeartbeatRequest,
+    ShareGroupHeartbeatResponse, share_acknowledge_request, share_fetch_request,
 };
 use kafka_protocol::protocol::{Decodable, Request};
 use kafka_protocol::records::RecordBatchDecoder;
@@ -38,6 +41,19 @@ pub const QUICK_GROUPS: &[(&str, &str)] = &[
     ("group.share.heartbeat.interval.ms", "500"),
     ("group.share.min.record.lock.duration.ms", "1000"),
 ];
+
+/// Options of brokers with which the state topic is pruned, and its files deleted, within a second.
+pub const QUICK_PRUNING: &[(&str, &str)] = &[
+    ("share.coordinator.state.topic.prune.interval.ms", "100"),
+    (
+        "share.coordinator.cold.partition.snapshot.interval.ms",
+        "200",
+    ),
+    ("log.retention.check.interval.ms", "100"),
+    ("log.initial.task.delay.ms", "100"),
+];
+
+pub const STATE_TOPIC: &str = "__share_group_state";
 
 /// The option of a group that begins at the start of its partitions instead of their end.
 pub const EARLIEST: (&str, &str) = ("share.auto.offset.reset", "earliest");
@@ -138,7 +154,7 @@ impl Member {
 }
 
 /// Returns an id that is unique in this process, and a UUID in base64 as Kafka 4.1 requires.
-fn new_member_id() -> String {
+pub(crate) fn new_member_id() -> String {
     static COUNT: AtomicU32 = AtomicU32::new(0);
     format!("member{:015}A", COUNT.fetch_add(1, Ordering::Relaxed))
 }
@@ -395,6 +411,41 @@ pub fn start_offset_and_lag(
     let mut row = &response[after_string(&response, topics + 1) + 16 + 1 + 4..];
     let (start_offset, _leader_epoch, lag) = (row.get_i64(), row.get_i32(), row.get_i64());
     (row.get_i16() == 0).then_some((start_offset, lag))
+}
+
+/// Sets the start offset of a partition for a group without members, which is created if necessary.
+#[track_caller]
+pub fn set_start_offset(
+    coordinator: &mut Connection,
+    group: &str,
+    (topic, partition): (&str, i32),
+    offset: i64,
+) {
+    find_coordinator(coordinator, crate::transactions::GROUP, group);
+    let partition = AlterShareGroupOffsetsRequestPartition::default()
+        .with_partition_index(partition)
+        .with_start_offset(offset);
+    let topic = AlterShareGroupOffsetsRequestTopic::default()
+        .with_topic_name(topic_name(topic))
+        .with_partitions(vec![partition]);
+    let request = AlterShareGroupOffsetsRequest::default()
+        .with_group_id(group_id(group))
+        .with_topics(vec![topic]);
+    let error_code = poll(LIMIT, || {
+        let response = coordinator.call(0, &request);
+        let mut rows = response.responses.iter().flat_map(|it| &it.partitions);
+        let failed = rows.find(|it| it.error_code != 0);
+        Some(failed.map_or(response.error_code, |it| it.error_code))
+            .filter(|code| !NOT_YET.contains(code))
+    });
+    assert_eq!(error_code, Some(0), "the start offset of {group:.100}");
+}
+
+/// The number of records in the first partition of the state topic that are not pruned.
+#[track_caller]
+pub fn stored_state_records(leader: &mut Connection) -> i64 {
+    let start = leader.start_offset(STATE_TOPIC);
+    leader.end_offset(STATE_TOPIC, 0) - start
 }
 
 fn encode(request: &impl Request, version: i16) -> Vec<u8> {

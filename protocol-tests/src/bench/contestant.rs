@@ -136,6 +136,8 @@ const FROZEN: (&str, &str) = ("broker.session.timeout.ms", "3600000");
 const BOTH: &[(&str, &str)] = &[
     ("log.segment.delete.delay.ms", "100"),
     ("offsets.topic.replication.factor", "1"),
+    ("share.coordinator.state.topic.replication.factor", "1"),
+    ("share.coordinator.state.topic.min.isr", "1"),
     ("transaction.state.log.replication.factor", "1"),
     ("transaction.state.log.min.isr", "1"),
 ];
@@ -169,6 +171,8 @@ const TUNED: &[(&str, &str)] = &[
     ("num.recovery.threads.per.data.dir", "2"),
     ("group.initial.rebalance.delay.ms", "0"),
     ("offsets.topic.replication.factor", "1"),
+    ("share.coordinator.state.topic.replication.factor", "1"),
+    ("share.coordinator.state.topic.min.isr", "1"),
     ("transaction.state.log.replication.factor", "1"),
     ("transaction.state.log.min.isr", "1"),
 ];

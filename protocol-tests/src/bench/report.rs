@@ -111,6 +111,10 @@ impl<'a> CellReport<'a> {
                 let ratio = self.ratio(barnabas, ContestantKind::Control, key);
                 format!("≤ {most} × control: {}", verdict(ratio, most))
             }
+            Some(Goal::TimesKafka(most)) => {
+                let ratio = self.ratio(barnabas, ContestantKind::KafkaTuned, key);
+                format!("≤ {most} × Kafka: {}", verdict(ratio, most))
+            }
         }
     }
 

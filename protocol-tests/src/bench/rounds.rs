@@ -17,6 +17,7 @@ use super::cells::{self, Cell, Measurement, ProcessLifetime};
 use super::contestant::{Contestant, ContestantKind, Programs};
 use super::measure::{self, MachineNoise, NoiseMeter, RealTimePriority};
 use super::warm_up::{COMPILER_PERCENT, measure_compiler_share, repeat_until_settled};
+use crate::KafkaRelease;
 
 /// The time limits for the warm-up of Apache Kafka after its start, and with the load of each cell.
 const FIRST_WARM_UP_LIMIT: Duration = Duration::from_secs(60);
@@ -115,9 +116,19 @@ pub fn run(plan: &BenchmarkPlan) -> io::Result<()> {
         run,
         running: Vec::new(),
     };
-    // The shared processes start and warm up only once, since their cells come first.
-    for life in [ProcessLifetime::Shared, ProcessLifetime::PerSample] {
-        for cell in plan.cells.iter().filter(|cell| cell.life == life) {
+    // The shared processes start and warm up only once for each release, since their cells come first.
+    let lives = [ProcessLifetime::Shared, ProcessLifetime::PerSample];
+    let releases = [KafkaRelease::V4_1, KafkaRelease::V4_4];
+    for (life, kafka) in lives
+        .into_iter()
+        .flat_map(|life| releases.map(|it| (life, it)))
+    {
+        kafka.select();
+        for cell in plan
+            .cells
+            .iter()
+            .filter(|it| (it.life, it.kafka) == (life, kafka))
+        {
             let began = Instant::now();
             runner.run_cell(cell)?;
             eprintln!("{} took {:.0?}", cell.name, began.elapsed());
@@ -188,7 +199,7 @@ impl RoundRunner<'_> {
                 .suspended_between_samples(),
         };
         let taken = catch_panic(|| {
-            self.start_or_resume(&mut contestant)?;
+            self.start_or_resume(cell, &mut contestant)?;
             if sample.round == 1 && kind.is_java() && !cell.is_unaffected_by_noise {
                 repeat_until_settled(&[contestant.pid()], CELL_WARM_UP_LIMIT, || {
                     (cell.run)(&mut contestant).map(drop)
@@ -205,7 +216,7 @@ impl RoundRunner<'_> {
         taken
     }
 
-    fn start_or_resume(&self, contestant: &mut Contestant) -> io::Result<()> {
+    fn start_or_resume(&self, cell: &Cell, contestant: &mut Contestant) -> io::Result<()> {
         if contestant.is_alive() {
             contestant.resume();
             return Ok(());
@@ -217,7 +228,7 @@ impl RoundRunner<'_> {
         }
         contestant.start()?;
         repeat_until_settled(&[contestant.pid()], FIRST_WARM_UP_LIMIT, || {
-            cells::warm_up(contestant)
+            cells::warm_up(contestant, cell.kafka)
         })
     }
 

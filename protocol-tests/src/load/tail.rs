@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 
+use super::batch::Batch;
 use super::consume::{Consumer, POLL};
+use super::frames::i64_at;
 use super::paced::{self, PacedLoad};
 use super::{invalid, latency_histogram, record_latency};
 
@@ -42,9 +44,7 @@ fn consume_at_end(load: &PacedLoad, epoch: Instant) -> io::Result<Histogram<u64>
         let records = consumer.read_records(&fetched)?;
         let now = epoch.elapsed();
         for batch in records.chunks_exact(load.batch.bytes.len()) {
-            let at = load.batch.first_value_position();
-            let intended = batch[at..at + 8].try_into().expect("eight bytes");
-            let intended = Duration::from_nanos(u64::from_be_bytes(intended));
+            let intended = intended_time(&load.batch, batch);
             if seen >= load.warm_up {
                 record_latency(&mut latencies, now.saturating_sub(intended));
             }
@@ -52,4 +52,9 @@ fn consume_at_end(load: &PacedLoad, epoch: Instant) -> io::Result<Histogram<u64>
         }
     }
     Ok(latencies)
+}
+
+/// Reads the time that the producer has written into a copy of `original`.
+pub(super) fn intended_time(original: &Batch, copy: &[u8]) -> Duration {
+    Duration::from_nanos(i64_at(copy, original.first_value_position()).cast_unsigned())
 }

@@ -43,7 +43,7 @@ pub(super) const P99: Figure = Figure::new("p99", "p99", "µs");
 const MEASURED_MS: u64 = 1500;
 const WARM_UP_MS: u64 = 200;
 
-fn new_load(
+pub(super) fn new_load(
     contestant: &mut Contestant,
     batch: Batch,
     rate: u32,
@@ -80,7 +80,7 @@ pub(super) fn measure_tail_latency(contestant: &mut Contestant) -> io::Result<Me
     Ok(measurement(cpu, &tail.received, load.requests))
 }
 
-fn measurement(cpu: Duration, latencies: &Histogram<u64>, requests: u64) -> Measurement {
+pub(super) fn measurement(cpu: Duration, latencies: &Histogram<u64>, requests: u64) -> Measurement {
     let mut figures = latency_figures(latencies);
     figures.push(("us_per_request", cpu.as_secs_f64() * 1e6 / requests as f64));
     Measurement { cpu, figures }

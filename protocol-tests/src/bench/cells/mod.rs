@@ -14,6 +14,7 @@ mod life;
 mod partitions;
 mod produce;
 mod replay;
+mod shares;
 mod tls;
 mod transactions;
 
@@ -24,6 +25,7 @@ use hdrhistogram::Histogram;
 
 use super::contestant::{Contestant, ContestantKind};
 use super::measure::working_cpu_time;
+use crate::KafkaRelease;
 use crate::load::LoadTotals;
 
 /// Whether all samples of a contestant use the same broker process.
@@ -42,6 +44,8 @@ pub struct Cell {
     pub title: &'static str,
     pub figures: &'static [Figure],
     pub life: ProcessLifetime,
+    /// The release of Apache Kafka that takes part.
+    pub kafka: KafkaRelease,
     /// Whether broker and load generator run with real-time priority, if that is allowed.
     pub real_time: bool,
     /// How much a sample writes to files. So much memory is touched before it.
@@ -68,6 +72,7 @@ impl Cell {
         title: "",
         figures: &[],
         life: ProcessLifetime::Shared,
+        kafka: KafkaRelease::V4_1,
         real_time: false,
         written_mib: 0,
         is_unaffected_by_noise: false,
@@ -138,6 +143,8 @@ pub enum Goal {
     AtMost(f64),
     /// As a ratio to the control broker.
     TimesControl(f64),
+    /// As a ratio to the tuned Apache Kafka.
+    TimesKafka(f64),
 }
 
 /// The most that the build of `cargo build --release` may cost, as a ratio to the measured one.
@@ -217,6 +224,10 @@ pub const ALL: &[Cell] = &[
     transactions::SMALL,
     transactions::LARGE,
     transactions::FETCH,
+    shares::SMALL,
+    shares::LARGE,
+    shares::SINGLE,
+    shares::TAIL,
     clients::LIBRDKAFKA,
     clients::JAVA,
     calls::CALLS,
@@ -233,10 +244,14 @@ pub fn cell_by_name(name: &str) -> Option<&'static Cell> {
     ALL.iter().find(|cell| cell.name == name)
 }
 
-/// Runs Produce and Fetch requests of all sizes for about a second.
-pub fn warm_up(contestant: &mut Contestant) -> io::Result<()> {
-    produce::warm_up(contestant)?;
-    fetch::warm_up(contestant)
+/// Runs the main kinds of requests of the cells that have this release, for a few seconds at most.
+pub fn warm_up(contestant: &mut Contestant, kafka: KafkaRelease) -> io::Result<()> {
+    match kafka {
+        KafkaRelease::V4_1 => {
+            produce::warm_up(contestant).and_then(|()| fetch::warm_up(contestant))
+        }
+        KafkaRelease::V4_4 => shares::warm_up(contestant),
+    }
 }
 
 #[cfg(test)]

@@ -8,7 +8,10 @@ use protocol_tests::load::batch::Batch;
 use protocol_tests::load::commits::CommittingGroups;
 use protocol_tests::load::consume::{self, FetchLoad};
 use protocol_tests::load::frames::TopicIdPartition;
+use protocol_tests::load::paced::PacedLoad;
 use protocol_tests::load::produce::{self, ProduceLoad};
+use protocol_tests::load::share::{self, ShareLoad};
+use protocol_tests::share::{QUICK_GROUPS, set_start_offset};
 use protocol_tests::wire::{self, Connection};
 use protocol_tests::{Broker, callgrind, skip_unless_barnabas};
 
@@ -212,6 +215,66 @@ fn a_produced_byte_is_copied_twice_and_a_fetched_byte_never() {
     let (through, around) = (through / wanted as f64, around / wanted as f64);
     println!("{through:.4} bytes through the process for each byte fetched, {around:.3} around it");
     assert!(through < 0.001 && (1.0..1.05).contains(&around));
+}
+
+/// Returns the load of a new group with one consumer, for the records of a topic of [`produce_load`].
+fn share_load(broker: &Broker, produced: &ProduceLoad, group: &str, batches: u64) -> ShareLoad {
+    let topic = format!("depth-{}", produced.depth);
+    set_start_offset(&mut Connection::open(broker), group, (&topic, 0), 0);
+    ShareLoad {
+        port: broker.port(),
+        group: group.to_owned(),
+        target: produced.targets[0],
+        batch: produced.batch.clone(),
+        consumers: 1,
+        max_records: 64,
+        max_bytes: FETCH,
+        records: batches * u64::from(produced.batch.records),
+    }
+}
+
+#[test]
+fn a_share_fetch_takes_few_system_calls_and_copies_no_records() {
+    const BATCHES: u64 = 1024;
+    skip_unless_barnabas!();
+    let broker = Broker::start_with(QUICK_GROUPS);
+    let filled = produce_load(&broker, Batch::new(BATCH, 16), 4).with_requests(BATCHES - 64, 4);
+    produce::run(&filled).unwrap();
+    let groups = ["a", "b", "c", "d"];
+    let [copied, counted @ ..] = groups.map(|group| share_load(&broker, &filled, group, BATCHES));
+
+    let (through, around) = copied_and_sent_bytes(&broker, || share::run(&copied).map(drop));
+    let wanted = (BATCHES * BATCH as u64) as f64;
+    println!("{through} bytes through the process and {around} around it for {wanted}");
+    assert!(through < 0.02 * wanted && around == wanted);
+
+    let mut counted = counted.iter();
+    let what = "a ShareFetch of 64 KiB with acknowledgements";
+    check_system_calls(&broker, what, (BATCHES / 4, 8.0), || {
+        share::run(counted.next().unwrap())
+    });
+}
+
+/// The short form of the cell `share-tail`, whose load fails at a second delivery.
+#[test]
+fn waiting_share_consumers_get_each_new_record_once() {
+    skip_unless_barnabas!();
+    let broker = Broker::start_with(QUICK_GROUPS);
+    let filled = produce_load(&broker, Batch::new(1024, 1), 1);
+    let producer = PacedLoad {
+        port: broker.port(),
+        target: filled.targets[0],
+        batch: filled.batch.clone(),
+        acks: 1,
+        rate: 1000,
+        requests: 200,
+        warm_up: 64,
+    };
+    let load = ShareLoad {
+        consumers: 4,
+        ..share_load(&broker, &filled, "g", 64 + 200)
+    };
+    assert_eq!(share::run_tail(&load, &producer).unwrap().len(), 200);
 }
 
 #[test]
