@@ -46,6 +46,7 @@ const SHARES: &[(&str, Share)] = &[
     ("large_groups_rebalance_evenly", Share::None),
     ("groups_read_every_record", Share::None),
     ("groups_outlast_a_full_disk", Share::None),
+    ("records_outlast_trouble", Share::None),
     ("clients_keep_to_their_quotas", Share::None),
     ("the_metrics_of_librdkafka_and_franz_go_appear_and_end", Share::None),
     ("kcat_returns_every_byte", Share::None),
