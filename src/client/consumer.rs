@@ -94,7 +94,7 @@ impl NextOffset {
 }
 
 /// A record that was read.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReceivedRecord {
     pub(crate) topic: String,
     pub(crate) partition: i32,
@@ -107,6 +107,8 @@ pub(crate) struct ReceivedRecord {
     pub(crate) key: Option<Vec<u8>>,
     pub(crate) value: Option<Vec<u8>>,
     pub(crate) headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    /// How often a share group has delivered the record; `None` for other consumers.
+    pub(crate) delivery_count: Option<i16>,
 }
 
 /// Why reading cannot go on.
@@ -442,12 +444,16 @@ impl Consumer {
         };
         let decoded = decode(&key, &bytes, &mut next, transactions, &mut self.records);
         position.offset = Some(next);
-        decoded.map_err(|reason| ConsumerError::Invalid {
-            topic: key.0,
-            partition: key.1,
-            offset: next,
-            reason,
-        })
+        decoded.map_err(|reason| invalid(key, next, reason))
+    }
+}
+
+fn invalid((topic, partition): PartitionKey, offset: i64, reason: String) -> ConsumerError {
+    ConsumerError::Invalid {
+        topic,
+        partition,
+        offset,
+        reason,
     }
 }
 
@@ -460,7 +466,7 @@ fn refused((topic, partition): PartitionKey, code: ErrorCode) -> ConsumerError {
 }
 
 /// Whether a fetch may succeed later, perhaps from another broker.
-fn is_retriable(code: ErrorCode) -> bool {
+pub(super) fn is_retriable(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::NotLeaderOrFollower
@@ -511,6 +517,7 @@ async fn offset_at(
 }
 
 /// The aborted transactions of a Fetch response, by the offset of their first record.
+#[derive(Default)]
 struct AbortedTransactions {
     /// First offsets and producer ids of transactions that begin after the current batch.
     pending: BTreeSet<(i64, i64)>,
@@ -527,6 +534,24 @@ impl AbortedTransactions {
             self.open.insert(producer_id);
         }
         batch.header.is_transactional() && self.open.contains(&batch.header.producer_id)
+    }
+}
+
+/// Returns all records of some batches, except for those of control batches.
+pub(super) fn decode_all(
+    key: PartitionKey,
+    bytes: &Bytes,
+) -> Result<VecDeque<ReceivedRecord>, ConsumerError> {
+    let (mut next, mut records) = (0, VecDeque::new());
+    match decode(
+        &key,
+        bytes,
+        &mut next,
+        AbortedTransactions::default(),
+        &mut records,
+    ) {
+        Ok(()) => Ok(records),
+        Err(reason) => Err(invalid(key, next, reason)),
     }
 }
 
@@ -550,6 +575,7 @@ fn decode(
             key: key.map(<[u8]>::to_vec),
             value: value.map(<[u8]>::to_vec),
             headers: Vec::new(),
+            delivery_count: None,
         }
     };
     for batch in AnyBatches::new(bytes) {

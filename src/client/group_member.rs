@@ -19,13 +19,12 @@ use kafka_protocol::messages::{
     GroupId, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest,
     OffsetCommitRequest, OffsetFetchRequest, SyncGroupRequest, TopicName,
 };
-use kafka_protocol::protocol::{Request, StrBytes};
+use kafka_protocol::protocol::StrBytes;
 use regex_lite::Regex;
 
 use super::cluster::Cluster;
-use super::connection::Connection;
 use super::consumer::{NextOffset, PartitionKey};
-use super::error::ClientError;
+use super::group_coordinator::{GroupCoordinator, GroupError};
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::subscription::{
@@ -62,17 +61,6 @@ pub(crate) struct GroupOptions {
     pub(crate) heartbeat_interval: Duration,
 }
 
-/// Why a member has left its group for good.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum GroupError {
-    #[error(transparent)]
-    Client(#[from] ClientError),
-    #[error("{0}")]
-    Refused(ErrorCode),
-    #[error("the client may not see the topic {0}")]
-    HiddenTopic(String),
-}
-
 /// The number of partitions of each topic.
 type PartitionCounts = BTreeMap<String, i32>;
 
@@ -80,7 +68,7 @@ type PartitionCounts = BTreeMap<String, i32>;
 pub(crate) struct GroupMember {
     options: GroupOptions,
     subscription: Subscription,
-    coordinator: Option<Connection>,
+    coordinator: GroupCoordinator,
     member_id: StrBytes,
     /// The generation of the group; `None` while the member must join.
     generation: Option<i32>,
@@ -92,10 +80,13 @@ pub(crate) struct GroupMember {
 impl GroupMember {
     pub(crate) fn new(options: GroupOptions, subscription: Subscription) -> Self {
         let now = clock::now();
+        // JoinGroup waits for all members, for at most the rebalance timeout.
+        let wait_ms = u64::try_from(options.rebalance_timeout_ms).unwrap_or_default();
+        let timeout = Duration::from_millis(wait_ms) + Duration::from_secs(5);
         Self {
+            coordinator: GroupCoordinator::new(options.group_id.clone(), Some(timeout)),
             options,
             subscription,
-            coordinator: None,
             member_id: StrBytes::default(),
             generation: None,
             partition_counts: PartitionCounts::new(),
@@ -129,7 +120,11 @@ impl GroupMember {
             .with_generation_id(self.generation.unwrap_or(-1))
             .with_member_id(self.member_id.clone())
             .with_group_instance_id(self.instance_id());
-        let code = self.call(cluster, &request, i16::MAX).await?.error_code;
+        let code = self
+            .coordinator
+            .call(cluster, &request, i16::MAX)
+            .await?
+            .error_code;
         self.check(code)
     }
 
@@ -163,7 +158,7 @@ impl GroupMember {
                 .with_protocol_type(Some(StrBytes::from_static_str(PROTOCOL_TYPE)))
                 .with_protocol_name(Some(StrBytes::from_static_str(ASSIGNOR)))
                 .with_assignments(assignments);
-            let synced = self.call(cluster, &request, i16::MAX).await?;
+            let synced = self.coordinator.call(cluster, &request, i16::MAX).await?;
             if synced.error_code != 0 {
                 self.check(synced.error_code)?;
                 continue;
@@ -211,7 +206,7 @@ impl GroupMember {
             .with_group_instance_id(self.instance_id())
             .with_protocol_type(StrBytes::from_static_str(PROTOCOL_TYPE))
             .with_protocols(vec![protocol]);
-        self.call(cluster, &request, i16::MAX).await
+        self.coordinator.call(cluster, &request, i16::MAX).await
     }
 
     /// Assigns the partitions of the subscribed topics to the members of the group.
@@ -277,7 +272,10 @@ impl GroupMember {
             .with_groups(vec![group])
             .with_require_stable(true);
         loop {
-            let response = self.call(cluster, &request, NEWEST_WITH_NAMES).await?;
+            let response = self
+                .coordinator
+                .call(cluster, &request, NEWEST_WITH_NAMES)
+                .await?;
             let Some(group) = response.groups.first() else {
                 return Ok(offsets);
             };
@@ -336,7 +334,10 @@ impl GroupMember {
             .with_member_id(self.member_id.clone())
             .with_group_instance_id(self.instance_id())
             .with_topics(topics.collect());
-        let response = self.call(cluster, &request, NEWEST_WITH_NAMES).await?;
+        let response = self
+            .coordinator
+            .call(cluster, &request, NEWEST_WITH_NAMES)
+            .await?;
         let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         let failed = partitions.find(|partition| partition.error_code != 0);
         failed.map_or(Ok(()), |partition| self.check(partition.error_code))
@@ -355,7 +356,10 @@ impl GroupMember {
         let request = LeaveGroupRequest::default()
             .with_group_id(self.group_id())
             .with_members(vec![member]);
-        self.call(cluster, &request, i16::MAX).await.map(|_| ())
+        self.coordinator
+            .call(cluster, &request, i16::MAX)
+            .await
+            .map(|_| ())
     }
 
     pub(crate) fn group_id(&self) -> GroupId {
@@ -366,63 +370,17 @@ impl GroupMember {
         self.options.instance_id.clone().map(StrBytes::from_string)
     }
 
-    /// Sends a request to the coordinator of the group, which may have to be found again.
-    async fn call<R: Request>(
-        &mut self,
-        cluster: &mut Cluster,
-        request: &R,
-        newest: i16,
-    ) -> Result<R::Response, GroupError> {
-        loop {
-            let mut connection = match self.coordinator.take() {
-                Some(connection) => connection,
-                None => self.connect(cluster).await?,
-            };
-            match connection.call_up_to(request, newest).await {
-                Ok(response) => {
-                    self.coordinator = Some(connection);
-                    return Ok(response);
-                }
-                Err(error) if error.is_retriable() => clock::sleep(BACKOFF).await,
-                Err(error) => return Err(error.into()),
-            }
-        }
-    }
-
-    async fn connect(&self, cluster: &mut Cluster) -> Result<Connection, GroupError> {
-        let mut retries = cluster.retries();
-        let mut connection = loop {
-            let found = cluster.group_coordinator(&self.options.group_id).await?;
-            let node_id = found.map_err(GroupError::Refused)?;
-            match cluster.open_connection(node_id).await {
-                Err(error) if error.is_unreachable() && retries.wait().await => {
-                    cluster.metadata(Some(&[])).await?;
-                }
-                opened => break opened?,
-            }
-        };
-        // JoinGroup waits for all members, for at most the rebalance timeout.
-        let wait_ms = u64::try_from(self.options.rebalance_timeout_ms).unwrap_or_default();
-        connection.set_timeout(Duration::from_millis(wait_ms) + Duration::from_secs(5));
-        Ok(connection)
-    }
-
     /// Decides what an error code means for the membership. Codes that end it are returned.
     fn check(&mut self, code: i16) -> Result<(), GroupError> {
         let code = ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError);
-        let has_other_coordinator = matches!(
-            code,
-            ErrorCode::NotCoordinator
-                | ErrorCode::CoordinatorNotAvailable
-                | ErrorCode::CoordinatorLoadInProgress
-        );
+        if self.coordinator.forget_if_moved(code) {
+            return Ok(());
+        }
         let is_unknown = matches!(
             code,
             ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration
         );
-        if has_other_coordinator {
-            self.coordinator = None;
-        } else if is_unknown {
+        if is_unknown {
             self.generation = None;
             self.member_id = StrBytes::default();
         } else if code == ErrorCode::RebalanceInProgress {

@@ -9,6 +9,9 @@
 //! - `producer`: writes records to a topic.
 //! - `consumer`: reads records from partitions.
 //! - `group_member`: a member of a consumer group.
+//! - `group_coordinator`: the connection of a member to its coordinator.
+//! - `share_consumer`: reads and acknowledges records in a share group.
+//! - `share_member`, `share_session`: its membership, and its session with a broker.
 //! - `node`: connects to other nodes of this node's cluster.
 //! - `controller`: reaches its active controller.
 //! - `pool`: reuses connections.
@@ -19,11 +22,15 @@ mod consumer;
 mod controller;
 pub(crate) mod encoding;
 mod error;
+mod group_coordinator;
 mod group_member;
 mod node;
 mod pool;
 mod producer;
 mod security;
+mod share_consumer;
+mod share_member;
+mod share_session;
 
 pub(crate) use cluster::{Cluster, ClusterOptions, EndpointType, Target};
 pub(crate) use connection::{Connection, api_versions_request};
@@ -35,8 +42,11 @@ pub(crate) use controller::{
     ControllerChannel, ControllerLocation, ControllerRoute, LocalController,
 };
 pub(crate) use error::ClientError;
-pub(crate) use group_member::{GroupError, GroupMember, GroupOptions, Subscription};
+pub(crate) use group_coordinator::GroupError;
+pub(crate) use group_member::{GroupMember, GroupOptions, Subscription};
 pub(crate) use node::{HostAndPort, NodeConnector, TlsSource};
 pub(crate) use pool::ConnectionPool;
 pub(crate) use producer::{FailedBatch, Headers, NewRecord, Producer, ProducerOptions};
 pub(crate) use security::Security;
+pub(crate) use share_consumer::{ShareConsumer, ShareError, ShareOptions};
+pub(crate) use share_session::Acknowledgement;

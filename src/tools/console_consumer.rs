@@ -1,18 +1,19 @@
 //! `barnabas console-consumer`: prints records, as `kafka-console-consumer.sh`.
 
-use std::collections::{BTreeMap, HashMap};
-use std::io::Write;
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use regex_lite::Regex;
-use tokio::signal::unix::{SignalKind, signal};
 use tracing::error;
 
+use super::console_printer::{
+    FORMATTER, FORMATTER_CONFIG, KEY_DESERIALIZER, MAX_MESSAGES, Printer, ReadError, RecordSource,
+    SYSTEST_EVENTS, TIMEOUT, TOPIC, VALUE_DESERIALIZER, fail,
+};
 use super::exception::Exception;
 use super::options::{OptionSpec, Options, Syntax, key_values};
-use super::output::{print_error, print_line};
-use super::record_format::RecordFormat;
+use super::output::print_error;
 use super::session::{BOOTSTRAP_SERVER, ClientProperties, invalid_value};
 use super::tool::Tool;
 use crate::client::{
@@ -28,7 +29,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
         purpose: "This tool helps to read data from Kafka topics and outputs it to standard output.",
         options: &[
             BOOTSTRAP_SERVER,
-            OptionSpec::with_value("topic", "String: topic", "The topic to read."),
+            TOPIC,
             OptionSpec::with_value("include", "String: regex", "Read all topics that match."),
             OptionSpec::with_value(
                 "partition",
@@ -45,16 +46,8 @@ pub(crate) const TOOL: Tool = Tool::with_options(
                 "Start with the first record, not with new ones.",
             ),
             OptionSpec::with_value("group", "String: group id", "The consumer group."),
-            OptionSpec::with_value(
-                "max-messages",
-                "Integer",
-                "End after this number of records.",
-            ),
-            OptionSpec::with_value(
-                "timeout-ms",
-                "Long: ms",
-                "End after this time without a record.",
-            ),
+            MAX_MESSAGES,
+            TIMEOUT,
             OptionSpec::with_value(
                 "isolation-level",
                 "String: level",
@@ -67,22 +60,10 @@ pub(crate) const TOOL: Tool = Tool::with_options(
                  print.key, print.value, key.separator, line.separator, headers.separator, \
                  null.literal, key.deserializer, value.deserializer, headers.deserializer.",
             ),
-            OptionSpec::with_value(
-                "formatter-config",
-                "String: file",
-                "A file with such properties.",
-            ),
-            OptionSpec::with_value("key-deserializer", "String: class", "As key.deserializer."),
-            OptionSpec::with_value(
-                "value-deserializer",
-                "String: class",
-                "As value.deserializer.",
-            ),
-            OptionSpec::with_value(
-                "formatter",
-                "String: class",
-                "DefaultMessageFormatter, LoggingMessageFormatter or NoOpMessageFormatter.",
-            ),
+            FORMATTER_CONFIG,
+            KEY_DESERIALIZER,
+            VALUE_DESERIALIZER,
+            FORMATTER,
             OptionSpec::with_value(
                 "consumer-property",
                 "String: key=value",
@@ -97,10 +78,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
                 "skip-message-on-error",
                 "Go on after a record that cannot be printed.",
             ),
-            OptionSpec::flag(
-                "enable-systest-events",
-                "Print \"shutdown_complete\" at the end.",
-            ),
+            SYSTEST_EVENTS,
         ],
     },
     |options| Box::pin(run(options)),
@@ -112,28 +90,14 @@ const REBALANCE_TIMEOUT_MS: i32 = 300_000;
 const HEARTBEAT_INTERVAL_MS: u64 = 3_000;
 const AUTO_COMMIT_INTERVAL_MS: u64 = 5_000;
 
-/// The time to commit offsets and to leave the group at the end.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
-
 async fn run(options: Options) -> ExitCode {
-    let mut reader = match Reader::start(&options).await {
-        Ok(reader) => reader,
-        Err(exit_code) => return exit_code,
-    };
-    let exit_code = reader.print_records().await;
-    // Without a broker, the commit and the leave request would be repeated for ever.
-    let _ = clock::timeout(CLOSE_TIMEOUT, reader.close()).await;
-    print_error(format_args!(
-        "Processed a total of {} messages",
-        reader.printed
-    ));
-    if options.has("enable-systest-events") {
-        print_line("shutdown_complete");
+    match Reader::start(&options).await {
+        Ok((printer, reader)) => printer.run(reader).await,
+        Err(exit_code) => exit_code,
     }
-    exit_code
 }
 
-/// Reads and prints records until a limit, a signal or the end of the output.
+/// Reads records as a member of a group, or from a single partition.
 struct Reader {
     cluster: Cluster,
     consumer: Consumer,
@@ -142,19 +106,12 @@ struct Reader {
     /// The time of the next commit; `None` if offsets are not committed.
     next_commit: Option<Instant>,
     commit_interval: Duration,
-    format: RecordFormat,
     /// Whether records that cannot be decoded are left out.
     skips_invalid_records: bool,
-    records_max: Option<u64>,
-    idle_limit: Option<Duration>,
-    printed: u64,
 }
 
-/// An error that ends the tool, as it is logged.
-type ReadError = Box<dyn std::error::Error>;
-
 impl Reader {
-    async fn start(options: &Options) -> Result<Self, ExitCode> {
+    async fn start(options: &Options) -> Result<(Printer, Self), ExitCode> {
         check(options)?;
         let mut properties = ClientProperties::read(options.value("consumer.config"))
             .map_err(|error| fail(&error))?;
@@ -164,10 +121,7 @@ impl Reader {
         let group_id = group_id(options, &properties)?;
         let offset_reset = offset_reset(options, &properties)?;
         let isolation_level = isolation_level(options, &properties)?;
-        let number = |name: &str, default: i32| {
-            let value = properties.number(name, u64::from(default.unsigned_abs()));
-            i32::try_from(value).unwrap_or(i32::MAX)
-        };
+        let number = |name: &str, default: i32| properties.integer(name, default);
         let defaults = ConsumerOptions::default();
         let mut consumer = Consumer::new(ConsumerOptions {
             isolation_level,
@@ -183,7 +137,7 @@ impl Reader {
             metadata_max_age_ms: properties
                 .number("metadata.max.age.ms", defaults.metadata_max_age_ms),
         });
-        let format = record_format(options)?;
+        let printer = Printer::new(options, "property")?;
         let member = match options.number::<i32>("partition")? {
             Some(partition) => {
                 let topic = options.value("topic").unwrap_or_default().to_owned();
@@ -219,54 +173,15 @@ impl Reader {
             .connect(servers, "console-consumer")
             .await
             .map_err(|error| fail(&error))?;
-        Ok(Self {
+        let reader = Self {
             cluster,
             consumer,
             next_commit: (commits && member.is_some()).then(|| clock::now() + commit_interval),
             commit_interval,
             member,
-            format,
             skips_invalid_records: options.has("skip-message-on-error"),
-            records_max: options.number("max-messages")?,
-            idle_limit: options.number("timeout-ms")?.map(Duration::from_millis),
-            printed: 0,
-        })
-    }
-
-    async fn print_records(&mut self) -> ExitCode {
-        let signals = signal(SignalKind::terminate())
-            .and_then(|term| Ok((term, signal(SignalKind::interrupt())?)));
-        let Ok((mut term, mut interrupt)) = signals else {
-            return ExitCode::FAILURE;
         };
-        loop {
-            if self.records_max.is_some_and(|limit| self.printed >= limit) {
-                return ExitCode::SUCCESS;
-            }
-            let idle_limit = self.idle_limit.unwrap_or(Duration::MAX);
-            let received = tokio::select! {
-                biased;
-                _ = term.recv() => return ExitCode::SUCCESS,
-                _ = interrupt.recv() => return ExitCode::SUCCESS,
-                received = clock::timeout(idle_limit, self.next_record()) => received,
-            };
-            let error: ReadError = match received {
-                Ok(Ok(record)) => {
-                    self.printed += 1;
-                    match self.print(&record) {
-                        Ok(()) => continue,
-                        Err(exit_code) => return exit_code,
-                    }
-                }
-                Ok(Err(error)) => match self.authorization_exception(&error) {
-                    Some(exception) => exception.to_string().into(),
-                    None => error,
-                },
-                Err(_) => "org.apache.kafka.common.errors.TimeoutException".into(),
-            };
-            error!("Error processing message, terminating consumer process: \n{error}");
-            return ExitCode::SUCCESS;
-        }
+        Ok((printer, reader))
     }
 
     /// The exception of Java's consumer, if a permission is the cause of an error.
@@ -284,26 +199,8 @@ impl Reader {
         }
     }
 
-    /// Prints a record. Returns the exit code if no others can be printed.
-    fn print(&self, record: &ReceivedRecord) -> Result<(), ExitCode> {
-        let mut text = Vec::new();
-        if let Err(why) = self.format.write(record, &mut text) {
-            if !self.skips_invalid_records {
-                return Err(fail(&why));
-            }
-            error!("Error processing message, skipping this message: \n{why}");
-            return Ok(());
-        }
-        let mut out = std::io::stdout().lock();
-        let written = out.write_all(&text).and_then(|()| out.flush());
-        written.map_err(|_| {
-            print_error("Unable to write to standard out, closing consumer.");
-            ExitCode::SUCCESS
-        })
-    }
-
     /// The next record. Keeps the membership in the group alive while it waits.
-    async fn next_record(&mut self) -> Result<ReceivedRecord, ReadError> {
+    async fn read(&mut self) -> Result<ReceivedRecord, ReadError> {
         loop {
             if let Some(record) = self.consumer.next_record() {
                 return Ok(record);
@@ -343,8 +240,24 @@ impl Reader {
         }
         Ok(())
     }
+}
 
-    /// Commits what was printed and leaves the group. Errors no longer matter.
+impl RecordSource for Reader {
+    async fn next_record(&mut self, _wanted: Option<u64>) -> Result<ReceivedRecord, ReadError> {
+        let record = self.read().await;
+        record.map_err(|error| match self.authorization_exception(&error) {
+            Some(exception) => exception.to_string().into(),
+            None => error,
+        })
+    }
+
+    fn skip(&mut self, why: &std::io::Error) -> bool {
+        if self.skips_invalid_records {
+            error!("Error processing message, skipping this message: \n{why}");
+        }
+        self.skips_invalid_records
+    }
+
     async fn close(&mut self) {
         if let Some(member) = &mut self.member {
             if self.next_commit.is_some() {
@@ -463,12 +376,6 @@ fn isolation_level(
     }
 }
 
-/// Logs an error that ends the tool before it reads records.
-fn fail(error: &dyn std::fmt::Display) -> ExitCode {
-    error!("Unknown error when running consumer: \n{error}");
-    ExitCode::FAILURE
-}
-
 fn subscription(options: &Options) -> Result<Subscription, ExitCode> {
     let Some(pattern) = options.value("include") else {
         return Ok(Subscription::Topic(
@@ -482,20 +389,4 @@ fn subscription(options: &Options) -> Result<Subscription, ExitCode> {
             Err(fail(&error))
         }
     }
-}
-
-fn record_format(options: &Options) -> Result<RecordFormat, ExitCode> {
-    let file = ClientProperties::read(options.value("formatter-config"));
-    let mut properties: HashMap<String, String> = match file {
-        Ok(properties) => properties.into_map(),
-        Err(error) => return Err(options.reject(error.message())),
-    };
-    for name in ["key-deserializer", "value-deserializer"] {
-        if let Some(class) = options.value(name) {
-            properties.insert(name.replace('-', "."), class.to_owned());
-        }
-    }
-    properties.extend(key_values(options.values("property")));
-    let formatter = options.value("formatter").unwrap_or_default();
-    RecordFormat::new(formatter, &properties).map_err(|message| options.reject(&message))
 }

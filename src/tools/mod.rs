@@ -12,6 +12,7 @@
 //! - `lists`: lists in messages and requests.
 //! - `exception`: errors with the names and messages that Kafka's tools print.
 //! - `output`: lines and tables on standard output.
+//! - `console_printer`: prints the records of a console consumer until it ends.
 //! - `record_format`: how a record is printed.
 //! - `names`: names and filters in requests.
 //! - `leaders`: sends requests to the leaders of partitions.
@@ -33,7 +34,9 @@ mod cluster;
 mod columns;
 mod configs;
 mod console_consumer;
+mod console_printer;
 mod console_producer;
+mod console_share_consumer;
 mod consumer_groups;
 mod delete_records;
 mod dump_log;
@@ -84,6 +87,7 @@ pub(crate) const TOOLS: &[Tool] = &[
     leader_election::TOOL,
     console_producer::TOOL,
     console_consumer::TOOL,
+    console_share_consumer::TOOL,
     consumer_groups::TOOL,
     share_groups::TOOL,
     groups::TOOL,

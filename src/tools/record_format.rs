@@ -1,4 +1,4 @@
-//! How the console consumer prints a record
+//! How the console consumers print a record
 //! (org.apache.kafka.tools.consumer.DefaultMessageFormatter).
 
 use std::collections::HashMap;
@@ -139,8 +139,11 @@ impl RecordFormat {
             },
             Column::Partition => write!(out, "Partition:{}", record.partition),
             Column::Offset => write!(out, "Offset:{}", record.offset),
-            // Only share consumers know the delivery count, and Java's tool drops the epoch.
-            Column::Delivery => write!(out, "Delivery:NOT_PRESENT"),
+            Column::Delivery => match record.delivery_count {
+                Some(count) => write!(out, "Delivery:{count}"),
+                None => write!(out, "Delivery:NOT_PRESENT"),
+            },
+            // Java's tools drop the epoch.
             Column::Epoch => write!(out, "Epoch:NOT_PRESENT"),
             Column::Headers if record.headers.is_empty() => write!(out, "NO_HEADERS"),
             Column::Headers => {
@@ -228,6 +231,7 @@ mod tests {
             key: None,
             value: Some(vec![0, 0, 0, 9]),
             headers: vec![(b"a".to_vec(), None), (b"b".to_vec(), Some(b"2".to_vec()))],
+            delivery_count: None,
         };
         let mut out = Vec::new();
         format.write(&record, &mut out).unwrap();

@@ -155,6 +155,12 @@ impl ClientProperties {
         value.unwrap_or(default)
     }
 
+    /// The same for a number that requests have as an `i32`.
+    pub(super) fn integer(&self, name: &str, default: i32) -> i32 {
+        let value = self.number(name, default.unsigned_abs().into());
+        value.try_into().unwrap_or(i32::MAX)
+    }
+
     /// Returns an error if an option that should be a number is none.
     fn check_numbers(&self) -> Result<(), Exception> {
         let integers = INTEGERS.iter().map(|name| (name, "INT"));

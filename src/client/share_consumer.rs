@@ -1,0 +1,326 @@
+//! Reads a topic as a member of a share group (KIP-932): acquires records from the leaders of its
+//! partitions, and acknowledges them with the next fetch.
+//!
+//! A fetch outlasts the call that has started it. So an idle broker delays no other, and a cancelled
+//! call loses no acknowledgement.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use tracing::warn;
+
+use super::cluster::Cluster;
+use super::connection::Connection;
+use super::consumer::{ConsumerError, ReceivedRecord, decode_all, is_retriable};
+use super::error::ClientError;
+use super::group_coordinator::GroupError;
+use super::share_member::{ShareMember, SharePartition};
+use super::share_session::{Acknowledgement, ShareSession};
+use crate::base::TopicId;
+use crate::os::clock;
+use crate::protocol::error::ErrorCode;
+use crate::protocol::newer::share_fetch::{
+    ShareFetchPartitionResponse, ShareFetchRequest, ShareFetchResponse,
+};
+
+/// The time to wait before leaders are looked up again.
+const BACKOFF: Duration = Duration::from_millis(100);
+
+/// The group, the topic and the limits of a fetch.
+#[derive(Clone, Debug)]
+pub(crate) struct ShareOptions {
+    pub(crate) group_id: String,
+    pub(crate) topic: String,
+    pub(crate) rack: Option<String>,
+    pub(crate) fetch_min_bytes: i32,
+    pub(crate) fetch_max_wait_ms: i32,
+    pub(crate) fetch_max_bytes: i32,
+    pub(crate) max_poll_records: i32,
+    /// Whether `share.acquire.mode` is `record_limit`.
+    pub(crate) is_record_limit: bool,
+}
+
+/// Why a share consumer cannot go on.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ShareError {
+    #[error(transparent)]
+    Group(#[from] GroupError),
+    #[error(transparent)]
+    Consumer(#[from] ConsumerError),
+}
+
+/// A session with the connection that it depends on.
+struct Link {
+    connection: Connection,
+    session: ShareSession,
+}
+
+/// The broker of a fetch, its link, and the outcome.
+type Fetched = (i32, Link, Result<ShareFetchResponse, ClientError>);
+
+pub(crate) struct ShareConsumer {
+    options: ShareOptions,
+    member: ShareMember,
+    partitions_by_leader: BTreeMap<i32, BTreeSet<SharePartition>>,
+    needs_leaders: bool,
+    /// The link to each broker; `None` while it is in `fetches`.
+    links: BTreeMap<i32, Option<Link>>,
+    fetches: FuturesUnordered<BoxFuture<'static, Fetched>>,
+    /// The records of the last response that were not returned yet.
+    records: VecDeque<(TopicId, ReceivedRecord)>,
+    /// The broker of the last response.
+    source: i32,
+    /// The partition and the offset of the record that was returned last.
+    returned: Option<(SharePartition, i64)>,
+}
+
+impl ShareConsumer {
+    pub(crate) fn new(options: ShareOptions) -> Self {
+        let (group_id, topic) = (options.group_id.clone(), options.topic.clone());
+        Self {
+            member: ShareMember::new(group_id, topic, options.rack.clone()),
+            options,
+            partitions_by_leader: BTreeMap::new(),
+            needs_leaders: true,
+            links: BTreeMap::new(),
+            fetches: FuturesUnordered::new(),
+            records: VecDeque::new(),
+            source: -1,
+            returned: None,
+        }
+    }
+
+    pub(crate) fn group_id(&self) -> &str {
+        &self.options.group_id
+    }
+
+    /// Waits for the next record, and keeps the membership alive meanwhile.
+    ///
+    /// `wanted` is the number of records after which the caller stops. No leader is asked for more,
+    /// because a record that is acquired and not returned loses one of its deliveries.
+    pub(crate) async fn next_record(
+        &mut self,
+        cluster: &mut Cluster,
+        wanted: Option<u64>,
+    ) -> Result<ReceivedRecord, ShareError> {
+        loop {
+            if let Some((topic_id, record)) = self.records.pop_front() {
+                self.returned = Some(((topic_id, record.partition), record.offset));
+                return Ok(record);
+            }
+            if clock::now() >= self.member.next_heartbeat {
+                let is_reassigned = self.member.send_heartbeat(cluster).await?;
+                self.needs_leaders |= is_reassigned || self.partitions_by_leader.is_empty();
+            }
+            if self.needs_leaders {
+                self.partitions_by_leader = self.member.partitions_by_leader(cluster).await?;
+                self.needs_leaders = self.partitions_by_leader.remove(&-1).is_some();
+            }
+            self.connect(cluster).await?;
+            self.start_fetches(wanted).await;
+            let mut wait = self.member.next_heartbeat - clock::now();
+            if self.needs_leaders {
+                wait = wait.min(BACKOFF);
+            }
+            if self.fetches.is_empty() {
+                clock::sleep(wait).await;
+            } else if let Ok(Some(fetched)) = clock::timeout(wait, self.fetches.next()).await {
+                self.receive(fetched)?;
+                if self.needs_leaders && self.records.is_empty() {
+                    clock::sleep(BACKOFF).await;
+                }
+            }
+        }
+    }
+
+    /// Acknowledges the record that was returned last. The next request carries this to its leader.
+    pub(crate) fn acknowledge(&mut self, kind: Acknowledgement) {
+        if let (Some((partition, offset)), Some(Some(link))) =
+            (self.returned.take(), self.links.get_mut(&self.source))
+        {
+            link.session.acknowledge(partition, (offset, offset), kind);
+        }
+    }
+
+    /// Sends the last acknowledgements, releases all other records and leaves the group.
+    pub(crate) async fn close(&mut self, cluster: &mut Cluster) -> Result<(), ShareError> {
+        // These come first, because a fetch may wait for a broker that is gone.
+        for link in std::mem::take(&mut self.links).into_values().flatten() {
+            finish(&self.member, link).await;
+        }
+        while let Some((_, link, response)) = self.fetches.next().await {
+            let topics = response.iter().flat_map(|it| &it.responses);
+            for partition in topics.flat_map(|it| &it.partitions) {
+                warn_if_refused(partition.acknowledge_error_code);
+            }
+            if response.is_ok() {
+                finish(&self.member, link).await;
+            }
+        }
+        Ok(self.member.leave(cluster).await?)
+    }
+
+    /// Connects to the leaders without a link.
+    async fn connect(&mut self, cluster: &Cluster) -> Result<(), ConsumerError> {
+        for leader in self.partitions_by_leader.keys() {
+            if self.links.contains_key(leader) {
+                continue;
+            }
+            match cluster.open_connection(*leader).await {
+                Ok(connection) => {
+                    let session = ShareSession::default();
+                    self.links.insert(
+                        *leader,
+                        Some(Link {
+                            connection,
+                            session,
+                        }),
+                    );
+                }
+                Err(error) if error.is_unreachable() => self.needs_leaders = true,
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts a fetch on each idle link, or ends its session if the broker leads no partition.
+    async fn start_fetches(&mut self, wanted: Option<u64>) {
+        let mut unused = Vec::new();
+        let limits = self.limits(wanted);
+        self.links.retain(|&broker, link| {
+            let Some(mut link) = link.take() else {
+                return true;
+            };
+            let Some(partitions) = self.partitions_by_leader.get(&broker) else {
+                unused.push(link);
+                return false;
+            };
+            let mut request = link.session.next_fetch(partitions, limits.clone());
+            if link.connection.version_of::<ShareFetchRequest>() < Some(2) {
+                request.share_acquire_mode = 0;
+            }
+            self.fetches.push(Box::pin(async move {
+                let response = link.connection.call(&request).await;
+                (broker, link, response)
+            }));
+            true
+        });
+        for link in unused {
+            finish(&self.member, link).await;
+        }
+    }
+
+    /// A fetch without session and partitions.
+    fn limits(&self, wanted: Option<u64>) -> ShareFetchRequest {
+        let options = &self.options;
+        let wanted = wanted.and_then(|count| i32::try_from(count).ok());
+        let max_records = options.max_poll_records.min(wanted.unwrap_or(i32::MAX));
+        ShareFetchRequest {
+            group_id: Some(options.group_id.clone()),
+            member_id: Some(self.member.id.clone()),
+            max_wait_ms: options.fetch_max_wait_ms,
+            min_bytes: options.fetch_min_bytes,
+            max_bytes: options.fetch_max_bytes,
+            max_records,
+            batch_size: max_records,
+            share_acquire_mode: (options.is_record_limit || wanted.is_some()).into(),
+            ..ShareFetchRequest::default()
+        }
+    }
+
+    fn receive(&mut self, (broker, mut link, response): Fetched) -> Result<(), ShareError> {
+        // A link that is not put back closes its connection, which ends its session.
+        self.links.remove(&broker);
+        let response = match response {
+            Ok(response) => response,
+            Err(error) if error.is_retriable() => {
+                self.needs_leaders = true;
+                return Ok(());
+            }
+            Err(error) => return Err(ConsumerError::from(error).into()),
+        };
+        match ErrorCode::check(response.error_code) {
+            Ok(()) => {}
+            Err(code) if may_pass(code) => {
+                warn!("The share session with node {broker} begins again: {code}");
+                self.needs_leaders = true;
+                return Ok(());
+            }
+            Err(code) => return Err(GroupError::Refused(code).into()),
+        }
+        let mut outcome = Ok(());
+        for topic in &response.responses {
+            for partition in &topic.partitions {
+                let received = self.receive_partition(&mut link.session, topic.topic_id, partition);
+                outcome = outcome.and(received);
+            }
+        }
+        self.source = broker;
+        self.links.insert(broker, Some(link));
+        Ok(outcome?)
+    }
+
+    fn receive_partition(
+        &mut self,
+        session: &mut ShareSession,
+        topic_id: TopicId,
+        data: &ShareFetchPartitionResponse,
+    ) -> Result<(), ConsumerError> {
+        warn_if_refused(data.acknowledge_error_code);
+        let key = (self.options.topic.clone(), data.partition_index);
+        match ErrorCode::check(data.error_code) {
+            Ok(()) => {}
+            Err(code) if may_pass(code) => self.needs_leaders = true,
+            Err(ErrorCode::TopicAuthorizationFailed) => {
+                return Err(ConsumerError::Unauthorized(key.0));
+            }
+            Err(code) => {
+                let (topic, partition) = key;
+                return Err(ConsumerError::Refused {
+                    topic,
+                    partition,
+                    code,
+                });
+            }
+        }
+        let fetched = decode_all(key, &data.records.clone().unwrap_or_default())?;
+        let partition = (topic_id, data.partition_index);
+        let acquired = session.select_acquired(partition, fetched, &data.acquired_records);
+        self.records
+            .extend(acquired.into_iter().map(|record| (topic_id, record)));
+        Ok(())
+    }
+}
+
+/// Whether a fetch may succeed later, perhaps in another session or from another broker.
+fn may_pass(code: ErrorCode) -> bool {
+    is_retriable(code)
+        || matches!(
+            code,
+            ErrorCode::ShareSessionNotFound
+                | ErrorCode::InvalidShareSessionEpoch
+                | ErrorCode::ShareSessionLimitReached
+                | ErrorCode::CoordinatorNotAvailable
+                | ErrorCode::FencedStateEpoch
+        )
+}
+
+/// Ends a session with its last acknowledgements.
+async fn finish(member: &ShareMember, mut link: Link) {
+    let request = link.session.finish(&member.group_id, &member.id);
+    if let Ok(response) = link.connection.call(&request).await {
+        for partition in response.responses.iter().flat_map(|it| &it.partitions) {
+            warn_if_refused(partition.error_code);
+        }
+    }
+}
+
+fn warn_if_refused(acknowledge_error_code: i16) {
+    if let Err(code) = ErrorCode::check(acknowledge_error_code) {
+        warn!("An acknowledgement has failed, so its records may be delivered again: {code}");
+    }
+}
