@@ -2,6 +2,7 @@
 // kafka-go: client BOOTSTRAP kafka-go-member TOPIC GROUP; a large group: see scale.go
 // Load on a cluster: client BOOTSTRAP load TOPIC PARTITIONS
 // A consumer in a rack: client BOOTSTRAP rack TOPIC RACK RECHECK
+// Share consumers: client BOOTSTRAP share
 // Injected faults: client BOOTSTRAP faults
 // Logins with SASL: client BOOTSTRAP logins TOKEN_URL AUTHORITY
 // python/story.py defines the records, python/kafka_python_client.py describes the tasks.
@@ -61,6 +62,10 @@ func main() {
 			return number
 		}
 		scale(bootstrap, os.Args[3], number(4), number(5), time.Duration(number(6))*time.Millisecond)
+		return
+	}
+	if task == "share" {
+		shareConsumers(bootstrap)
 		return
 	}
 	if task == "logins" {

@@ -6,6 +6,7 @@
 
 mod compare;
 mod layout;
+pub mod newer;
 mod socket;
 mod template;
 
@@ -138,6 +139,11 @@ impl ProbeSet {
     /// The probes for a listener with SASL.
     pub fn load_with_logins() -> Self {
         Self::parse(include_str!("../../fixtures/probes/probes-sasl.jsonl"))
+    }
+
+    /// The probes of share groups, with the responses of Apache Kafka 4.4.
+    pub fn load_for_share_groups() -> Self {
+        Self::parse(include_str!("../../fixtures/probes/probes-share.jsonl"))
     }
 
     fn parse(text: &str) -> Self {

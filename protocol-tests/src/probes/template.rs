@@ -107,7 +107,7 @@ fn append_placeholder(out: &mut Vec<u8>, kind: &str, argument: &str, variables: 
     }
 }
 
-fn hex(text: &str) -> impl Iterator<Item = u8> {
+pub(super) fn hex(text: &str) -> impl Iterator<Item = u8> {
     (0..text.len())
         .step_by(2)
         .map(|at| u8::from_str_radix(&text[at..at + 2], 16).expect("two hex digits"))

@@ -24,6 +24,8 @@ const SHARES: &[(&str, Share)] = &[
     ("under_a_barnabas_controller", Share::None),
     ("mixed_clusters_replicate_both_ways", Share::OneCore),
     ("clusters_lose_nothing_under_load", Share::OneCore),
+    ("twenty_consumers_share_a_partition", Share::OneCore),
+    ("share_groups_move_between_brokers", Share::OneCore),
     ("clusters_change_under_load", Share::OneCore),
     ("the_commands_of_the_page_work", Share::None),
     ("a_gated_rolling_restart_causes_no_error", Share::OneCore),
@@ -82,6 +84,7 @@ const SHARES: &[(&str, Share)] = &[
     ("clients_see_no_error_while_brokers_are_added_and_drained", Share::OneCore),
     ("balance_moves_replicas", Share::None),
     ("reported_group_bugs_are_absent", Share::None),
+    ("share_probes_match_kafka", Share::None),
     ("reported_transaction_bugs_are_absent", Share::None),
 ];
 
@@ -96,6 +99,7 @@ const QUICK: &[&str] = &[
     "deleted_files_are_closed",
     "logins_are_required",
     "metadata_changes_are_atomic_for_clients",
+    "reported_share_bugs_are_absent",
     "reported_storage_bugs_are_absent",
     "reported_transaction_bugs_are_absent",
     "retention_deletes_old_segments",

@@ -148,7 +148,7 @@ impl Share {
     }
 }
 
-fn base64_id(id: Uuid) -> String {
+pub(super) fn base64_id(id: Uuid) -> String {
     const DIGITS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let digit = |at: u32| char::from(DIGITS[((id.as_u128() << (6 * at)) >> 122) as usize]);
     (0..22).map(digit).collect()

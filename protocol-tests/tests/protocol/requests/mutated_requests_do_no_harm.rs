@@ -14,6 +14,7 @@ use kafka_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
 use protocol_tests::load::batch::write_checksum;
 use protocol_tests::metrics::MetricsEndpoint;
+use protocol_tests::probes::newer;
 use protocol_tests::wire::{
     Connection, api_versions, create_topics, fetch, list_offsets, metadata, produce,
     with_length_prefix,
@@ -242,6 +243,9 @@ fn correct_checksum(body: &mut [u8]) {
 fn check_response_is_valid(key: i16, version: i16, mut response: Bytes, what: &str) {
     let api = ApiKey::try_from(key).expect("a known API");
     let whole = response.clone();
+    if let Some(decoded) = newer::check_response(key, version, &whole) {
+        return assert_eq!(decoded, Ok(()), "{} to {what}", hex(&whole));
+    }
     let header = ResponseHeader::decode(&mut response, api.response_header_version(version));
     assert!(header.is_ok(), "no header in {} to {what}", hex(&whole));
     let body = decode_response(key, version, &mut response);
@@ -374,6 +378,9 @@ fn original_requests(served: &BTreeMap<i16, (i16, i16)>) -> OriginalRequests {
             panic!("{line:?}")
         };
         add(parse_i16(key), parse_i16(version), parse_hex(body));
+    }
+    for (key, version, body) in newer::requests() {
+        add(key, version, body);
     }
     for (key, version, frame, _) in recorded_requests() {
         let mut body = Bytes::from(frame);

@@ -1,7 +1,8 @@
 //! Responses to a thousand recorded requests are the same as those of Apache Kafka.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::probes::{ProbeEntry, ProbeOutcome, ProbeSet, SETTINGS};
 use protocol_tests::{Broker, BrokerKind};
 
@@ -37,19 +38,8 @@ const ON_PURPOSE: &[(&str, &str)] = &[
     ),
 ];
 
-/// The APIs that Barnabas does not serve, whose probes are skipped.
-const MISSING_APIS: &[&str] = &[
-    "AlterShareGroupOffsets",
-    "DeleteShareGroupOffsets",
-    "DescribeShareGroupOffsets",
-    "ShareAcknowledge",
-    "ShareFetch",
-    "ShareGroupDescribe",
-    "ShareGroupHeartbeat",
-];
-
-/// The number of probes that Barnabas matches. A skipped step also skips those that depend on it.
-const MATCHES: usize = 1031;
+/// The number of probes that Barnabas matches.
+const MATCHES: usize = 1041;
 
 /// The scenarios that race with short timeouts or pauses in the recording, which a stall can outlast.
 const TIMED: &[&str] = &[
@@ -84,10 +74,8 @@ fn responses_to_recorded_requests_match_apache_kafka() {
     }
 
     let faults: Vec<_> = tallies.values().flat_map(|it| it.faults.clone()).collect();
-    let missing = tallies.values().flat_map(|it| &it.missing_apis);
-    let missing: BTreeSet<_> = missing.map(String::as_str).collect();
     let matches: usize = tallies.values().map(|it| it.matches).sum();
-    println!("{matches} probes match; those of these APIs are skipped: {missing:?}");
+    println!("{matches} probes match");
     assert!(
         faults.is_empty(),
         "{} differ:\n{}",
@@ -95,13 +83,8 @@ fn responses_to_recorded_requests_match_apache_kafka() {
         faults.join("\n")
     );
     assert!(matches > 0, "no probe has run");
-    match BrokerKind::from_env() {
-        BrokerKind::ApacheKafka => assert_eq!(missing, BTreeSet::new()),
-        BrokerKind::Barnabas if only.is_empty() => {
-            assert_eq!(missing, MISSING_APIS.iter().copied().collect());
-            assert_eq!(matches, MATCHES);
-        }
-        BrokerKind::Barnabas => assert!(missing.iter().all(|api| MISSING_APIS.contains(api))),
+    if BrokerKind::from_env() == BrokerKind::Barnabas && only.is_empty() {
+        assert_eq!(matches, MATCHES);
     }
 }
 
@@ -109,13 +92,24 @@ fn responses_to_recorded_requests_match_apache_kafka() {
 #[derive(Default)]
 struct Tally {
     matches: usize,
-    missing_apis: BTreeSet<String>,
     faults: Vec<String>,
 }
 
 /// Runs scenarios on a new broker.
 fn run_scenarios(table: &ProbeSet, is_wanted: impl Fn(&str) -> bool) -> BTreeMap<&str, Tally> {
     let broker = Broker::start_with(SETTINGS);
+    if broker.kind() == BrokerKind::Barnabas {
+        // A new cluster of Kafka 4.1 has no share groups.
+        let server = broker.bootstrap();
+        let arguments = [
+            "--bootstrap-server",
+            &server,
+            "disable",
+            "--feature",
+            "share.version",
+        ];
+        run_built_in_tool("features", &arguments, b"").expect_success();
+    }
     let mut tallies = BTreeMap::<_, Tally>::new();
     for (entry, outcome) in table.run(broker.port(), is_wanted) {
         let tally = tallies.entry(entry.scenario()).or_default();
@@ -142,7 +136,7 @@ impl Tally {
                 self.faults
                     .push(format!("{name}\n    {}", lines.join("\n    ")));
             }
-            (ProbeOutcome::Skipped(api), _) => drop(self.missing_apis.insert(api)),
+            (ProbeOutcome::Skipped(api), _) => self.faults.push(format!("{name}\n    needs {api}")),
         }
     }
 }

@@ -1,0 +1,32 @@
+//! The versions of requests and responses that Apache Kafka 4.4 has and `kafka-protocol` lacks.
+
+use super::layout::Layouts;
+use super::template::hex;
+
+/// The name, the key and the version of each API.
+const VERSIONS: [(&str, i16, i16); 5] = [
+    ("ShareFetch", 78, 2),
+    ("ShareAcknowledge", 79, 2),
+    ("WriteShareGroupState", 85, 1),
+    ("ReadShareGroupStateSummary", 87, 1),
+    ("DescribeShareGroupOffsets", 90, 1),
+];
+
+/// Returns the key, the version and the body of requests that Kafka's classes have serialized.
+pub fn requests() -> Vec<(i16, i16, Vec<u8>)> {
+    let messages = include_str!("../../../src/protocol/newer/testdata/kafka-4.4.0-messages.txt");
+    let of_api = |(name, key, version)| {
+        let start = format!("{name}Request {version} ");
+        let row = messages.lines().find_map(|line| line.strip_prefix(&start));
+        let bodies = row.expect("each version is listed").split(' ').take(2);
+        bodies.map(move |body| (key, version, hex(body).collect()))
+    };
+    VERSIONS.into_iter().flat_map(of_api).collect()
+}
+
+/// Decodes a response with its header. Returns nothing if `kafka-protocol` has its version.
+pub fn check_response(key: i16, version: i16, frame: &[u8]) -> Option<Result<(), String>> {
+    thread_local!(static LAYOUTS: Layouts = Layouts::load());
+    let is_newer = VERSIONS.iter().any(|it| (it.1, it.2) == (key, version));
+    is_newer.then(|| LAYOUTS.with(|it| it.decode(key, version.into(), frame).map(drop)))
+}
