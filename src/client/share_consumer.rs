@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join, join_all};
 use futures_util::stream::FuturesUnordered;
 use tracing::warn;
 
@@ -28,6 +28,12 @@ use crate::protocol::newer::share_fetch::{
 
 /// The time to wait before leaders are looked up again.
 const BACKOFF: Duration = Duration::from_millis(100);
+
+/// The time that leaders have for the last acknowledgements.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(4);
+
+const UNCONFIRMED: &str =
+    "Records may be delivered again, because their acknowledgement is not confirmed";
 
 /// The group, the topic and the limits of a fetch.
 #[derive(Clone, Debug)]
@@ -147,20 +153,23 @@ impl ShareConsumer {
 
     /// Sends the last acknowledgements, releases all other records and leaves the group.
     pub(crate) async fn close(&mut self, cluster: &mut Cluster) -> Result<(), ShareError> {
-        // These come first, because a fetch may wait for a broker that is gone.
-        for link in std::mem::take(&mut self.links).into_values().flatten() {
-            finish(&self.member, link).await;
-        }
-        while let Some((_, link, response)) = self.fetches.next().await {
-            let topics = response.iter().flat_map(|it| &it.responses);
-            for partition in topics.flat_map(|it| &it.partitions) {
-                warn_if_refused(partition.acknowledge_error_code);
+        // A broker that is silent must hold up neither the others nor the coordinator.
+        let links = std::mem::take(&mut self.links).into_values().flatten();
+        let ids = (self.member.group_id.clone(), self.member.id.clone());
+        let ids = (ids.0.as_str(), ids.1.as_str());
+        let idle = join_all(links.map(|link| finish(ids, link)));
+        let fetches = std::mem::take(&mut self.fetches).into_iter();
+        let busy = join_all(fetches.map(|fetch| finish_after(ids, fetch)));
+        let sessions = async {
+            if clock::timeout(FINISH_TIMEOUT, join(idle, busy))
+                .await
+                .is_err()
+            {
+                warn!("{UNCONFIRMED}: a leader did not respond in time");
             }
-            if response.is_ok() {
-                finish(&self.member, link).await;
-            }
-        }
-        Ok(self.member.leave(cluster).await?)
+        };
+        let ((), left) = join(sessions, self.member.leave(cluster)).await;
+        Ok(left?)
     }
 
     /// Connects to the leaders without a link.
@@ -210,7 +219,11 @@ impl ShareConsumer {
             true
         });
         for link in unused {
-            finish(&self.member, link).await;
+            finish(
+                (self.member.group_id.as_str(), self.member.id.as_str()),
+                link,
+            )
+            .await;
         }
     }
 
@@ -309,18 +322,37 @@ fn may_pass(code: ErrorCode) -> bool {
         )
 }
 
-/// Ends a session with its last acknowledgements.
-async fn finish(member: &ShareMember, mut link: Link) {
-    let request = link.session.finish(&member.group_id, &member.id);
-    if let Ok(response) = link.connection.call(&request).await {
-        for partition in response.responses.iter().flat_map(|it| &it.partitions) {
-            warn_if_refused(partition.error_code);
+/// Ends a session with its last acknowledgements. `ids` are those of the group and the member.
+async fn finish(ids: (&str, &str), mut link: Link) {
+    let request = link.session.finish(ids.0, ids.1);
+    match link.connection.call(&request).await {
+        _ if request.topics.is_empty() => {}
+        Ok(response) => {
+            warn_if_refused(response.error_code);
+            for partition in response.responses.iter().flat_map(|it| &it.partitions) {
+                warn_if_refused(partition.error_code);
+            }
         }
+        Err(error) => warn!("{UNCONFIRMED}: {error}"),
+    }
+}
+
+/// Waits for a fetch, which may carry acknowledgements, and then ends its session.
+async fn finish_after(ids: (&str, &str), fetch: BoxFuture<'static, Fetched>) {
+    let (_, link, response) = fetch.await;
+    match response {
+        Ok(response) => {
+            for partition in response.responses.iter().flat_map(|it| &it.partitions) {
+                warn_if_refused(partition.acknowledge_error_code);
+            }
+            finish(ids, link).await;
+        }
+        Err(error) => warn!("{UNCONFIRMED}: {error}"),
     }
 }
 
 fn warn_if_refused(acknowledge_error_code: i16) {
     if let Err(code) = ErrorCode::check(acknowledge_error_code) {
-        warn!("An acknowledgement has failed, so its records may be delivered again: {code}");
+        warn!("{UNCONFIRMED}: {code}");
     }
 }

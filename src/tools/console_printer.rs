@@ -2,7 +2,7 @@
 //! of the output.
 
 use std::collections::HashMap;
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -155,9 +155,13 @@ impl Printer {
             return source.skip(&why).then_some(()).ok_or_else(|| fail(&why));
         }
         let mut out = std::io::stdout().lock();
-        if out.write_all(&text).and_then(|()| out.flush()).is_err() {
+        if let Err(why) = out.write_all(&text).and_then(|()| out.flush()) {
             print_error("Unable to write to standard out, closing consumer.");
-            return Err(ExitCode::SUCCESS);
+            // A reader such as `head` ends the tool on purpose; a full disk does not.
+            return Err(match why.kind() == ErrorKind::BrokenPipe {
+                true => ExitCode::SUCCESS,
+                false => fail(&why),
+            });
         }
         source.printed();
         Ok(())

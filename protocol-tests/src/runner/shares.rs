@@ -85,6 +85,7 @@ const SHARES: &[(&str, Share)] = &[
     ("balance_moves_replicas", Share::None),
     ("reported_group_bugs_are_absent", Share::None),
     ("share_probes_match_kafka", Share::None),
+    ("console_share_consumer_reports_trouble", Share::None),
     ("reported_transaction_bugs_are_absent", Share::None),
 ];
 

@@ -2,6 +2,7 @@
 
 mod clients_acknowledge_records;
 mod console_share_consumer_matches_kafka;
+mod console_share_consumer_reports_trouble;
 mod dead_letters_are_never_lost;
 mod leaders_hand_out_records;
 mod libraries;

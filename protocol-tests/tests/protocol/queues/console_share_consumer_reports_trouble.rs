@@ -1,0 +1,52 @@
+//! `barnabas console-share-consumer` with a lost acknowledgement, a silent leader and a full disk.
+
+use std::process::Command;
+
+use kafka_protocol::messages::ShareGroupDescribeRequest;
+use protocol_tests::broker::binary;
+use protocol_tests::dev::DevCluster;
+use protocol_tests::process::run;
+use protocol_tests::share::{EARLIEST, set_group_options};
+use protocol_tests::skip_unless_barnabas;
+use protocol_tests::wait::LIMIT;
+use protocol_tests::wire::group_id;
+use serde_json::json;
+
+#[test]
+fn a_job_that_may_come_again_is_reported_and_the_member_leaves() {
+    skip_unless_barnabas!();
+    let cluster = DevCluster::start(1);
+    let mut client = cluster.connect(1);
+    client.create_topic("jobs", 1);
+    client.produce("jobs", -1, &[b"job"]);
+    set_group_options(&mut client, "workers", &[EARLIEST]);
+    let take_job = |redirection: &str| {
+        let script = format!(
+            "exec \"$0\" console-share-consumer --bootstrap-server {} --topic jobs \
+             --group workers --max-messages 1 {redirection}",
+            cluster.bootstrap
+        );
+        let mut shell = Command::new("bash");
+        run(
+            "the tool",
+            shell.args(["-c", &script]).arg(binary()),
+            b"",
+            LIMIT,
+        )
+    };
+
+    assert_eq!(take_job(">/dev/full").status.code(), Some(1));
+    for (effect, value) in [("disconnect", json!("before")), ("delay_ms", json!(60_000))] {
+        let rule = json!({"match": {"api": "ShareAcknowledge"}, "count": 1, effect: value});
+        cluster.post("/faults", rule);
+        let output = take_job("");
+        assert_eq!(output.text(), "job\n");
+        assert!(
+            output.stderr.contains("may be delivered again"),
+            "{}",
+            output.stderr
+        );
+    }
+    let describe = ShareGroupDescribeRequest::default().with_group_ids(vec![group_id("workers")]);
+    assert_eq!(client.call(1, &describe).groups[0].members, []);
+}
