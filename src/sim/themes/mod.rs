@@ -10,6 +10,7 @@ mod copies;
 mod links;
 mod options;
 mod outage;
+mod shares;
 mod snapshots;
 mod steps;
 mod throttles;
@@ -69,6 +70,7 @@ const GROUPS: Theme = Theme {
 const SHARES: Theme = Theme {
     name: "shares",
     workload: Workload::Shares,
+    faults: |client| Box::pin(shares::run(client)),
     ..MIXED
 };
 
