@@ -28,6 +28,9 @@ use crate::protocol::records::record::Records;
 /// snapshot, the updates until the next one, and a few snapshots for being idle.
 const STATE_RECORDS_MAX: i64 = 8 * QUEUES.len() as i64;
 
+/// A batch must fit into a segment, also with the assignments of all members or with many ranges.
+const SEGMENT_SIZE: (&str, &str) = ("internal.segment.bytes", "4000");
+
 /// Chooses the options of the group, and creates the topics that it needs besides its own.
 pub(super) async fn prepare(mut client: Client) {
     let world = client.world.clone();
@@ -63,12 +66,13 @@ pub(super) async fn prepare(mut client: Client) {
     for change in changes {
         set_option(&mut client, &group, change).await;
     }
-    // One batch has the assignments of all members, also of the dead ones.
     let offsets = Resource::topic(GROUP_METADATA_TOPIC);
-    set_option(&mut client, &offsets, ("internal.segment.bytes", "4000")).await;
+    set_option(&mut client, &offsets, SEGMENT_SIZE).await;
     if sim::one_in(2) {
         // With small segments, pruning deletes files. Otherwise the topic is created during faults.
         admin::ensure_topic(&world, SHARE_GROUP_STATE_TOPIC, PARTITIONS).await;
+        let state = Resource::topic(SHARE_GROUP_STATE_TOPIC);
+        set_option(&mut client, &state, SEGMENT_SIZE).await;
     }
     world.settle().await;
 }
