@@ -13,6 +13,8 @@ use crate::os::sim::{self, process::Process};
 /// Starts logging if `BARNABAS_LOG` names levels.
 pub(super) fn initialize() {
     if let Ok(levels) = std::env::var("BARNABAS_LOG") {
+        // The log of requests switches the short path of Produce off, which can change a run.
+        let levels = format!("barnabas::api::requests=info,{levels}");
         tracing_subscriber::registry()
             .with(levels.parse::<Targets>().unwrap())
             .with(tracing_subscriber::fmt::layer().with_timer(TimeAndHost))
