@@ -250,7 +250,7 @@ fn a_share_fetch_takes_few_system_calls_and_copies_no_records() {
 
     let mut counted = counted.iter();
     let what = "a ShareFetch of 64 KiB with acknowledgements";
-    check_system_calls(&broker, what, (BATCHES / 4, 8.0), || {
+    check_system_calls(&broker, what, (BATCHES / 4, 5.5), || {
         share::run(counted.next().unwrap())
     });
 }

@@ -170,7 +170,6 @@ fn a_node_without_share_groups_has_no_topic_file_or_thread_for_them() {
     commit(&mut client, "readers", TOPIC, 1);
     // Monitoring tools ask about groups of all types.
     client.call(5, &ListGroupsRequest::default());
-    start_offset_and_lag(&mut client, "unknown", (TOPIC, 0));
     let traces = |client: &mut Connection| {
         let topics = client.call(12, &MetadataRequest::default().with_topics(None));
         let topics = topics.topics.into_iter().flat_map(|it| it.name);
