@@ -18,6 +18,7 @@ const REPLACED: &[(&str, &str)] = &[
         "share.version. Local controller 1 only supports versions 0-2",
         "share.version. Local controller 1 only supports versions 0-1",
     ),
+    ("finalized_share.version:\n  1\n", ""),
     ("ShareFetch(78): 1 to 2 ", "ShareFetch(78): 1 "),
     ("ShareAcknowledge(79): 1 to 2 ", "ShareAcknowledge(79): 1 "),
     ("ShareGroupState(85): 0 to 1 ", "ShareGroupState(85): 0 "),

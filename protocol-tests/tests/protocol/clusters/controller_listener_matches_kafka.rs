@@ -302,6 +302,7 @@ fn registration(id: u8) -> BrokerRegistrationRequest {
     let features = [
         ("metadata.version", 27),
         ("transaction.version", 2),
+        ("share.version", 1),
         ("eligible.leader.replicas.version", 1),
         ("group.version", 1),
     ];
