@@ -8,6 +8,7 @@ use kafka_protocol::messages::SaslHandshakeRequest;
 use kafka_protocol::records::Record;
 use protocol_tests::metrics::{MetricsEndpoint, commit};
 use protocol_tests::quotas::set_quota;
+use protocol_tests::share::{Member, QUICK_GROUPS, Session};
 use protocol_tests::tools::{kcat, kcat_with_input, start_python_script_at};
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer, wait_for_state};
 use protocol_tests::wait::LIMIT;
@@ -57,12 +58,45 @@ fn a_used_node_has_the_names_of_strimzi_and_of_the_manual() {
 
     let served = samples.iter().filter_map(|it| it.split(' ').nth(1));
     let served: BTreeSet<_> = served.map(|it| it.trim_end_matches("_bucket")).collect();
-    let manual = include_str!("../../../../docs/metrics-list.md").lines();
-    let listed = manual.filter_map(|line| line.strip_prefix("| `")?.split('`').next());
-    // These need a client that is connected.
-    let listed = listed.filter(|name| !name.starts_with("barnabas_client_"));
+    // These need a client that is connected, or the share group of the next test.
+    let is_expected =
+        |name: &&str| !name.starts_with("barnabas_client_") && !name.contains("share");
+    let listed = names_in_manual().filter(is_expected);
     let missing: Vec<_> = listed.filter(|name| !served.contains(name)).collect();
     assert_eq!(missing, [""; 0]);
+}
+
+#[test]
+fn a_node_with_a_share_group_has_their_names_of_the_manual() {
+    skip_unless_barnabas!();
+    let pruning = [
+        ("share.coordinator.state.topic.prune.interval.ms", "50"),
+        (
+            "share.coordinator.cold.partition.snapshot.interval.ms",
+            "50",
+        ),
+    ];
+    let (broker, endpoint) = MetricsEndpoint::start(&[QUICK_GROUPS, &pruning].concat());
+    let mut client = Connection::open(&broker);
+    let partition = (client.create_topic_with_leaders("t", 1), 0);
+    Member::join(&mut client, "g", &["t"]);
+    let mut session = Session::new(&broker, "g", partition);
+    broker.wait_until("the log of share state is pruned", || {
+        session.fetch();
+        client.start_offset("__share_group_state") > 0
+    });
+
+    let samples = read_with_python(endpoint);
+    let served = samples.iter().filter_map(|it| it.split(' ').nth(1));
+    let served: BTreeSet<_> = served.map(|it| it.trim_end_matches("_bucket")).collect();
+    let listed = names_in_manual().filter(|name| name.contains("share"));
+    let missing: Vec<_> = listed.filter(|name| !served.contains(name)).collect();
+    assert_eq!(missing, [""; 0]);
+}
+
+fn names_in_manual() -> impl Iterator<Item = &'static str> {
+    let manual = include_str!("../../../../docs/metrics-list.md").lines();
+    manual.filter_map(|line| line.strip_prefix("| `")?.split('`').next())
 }
 
 #[test]

@@ -7,6 +7,7 @@ use kafka_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::offset_delete_request::{
@@ -19,16 +20,17 @@ use kafka_protocol::messages::write_txn_markers_request::{
 use kafka_protocol::messages::{
     AlterClientQuotasRequest, AlterConfigsRequest, AlterUserScramCredentialsRequest, ApiKey,
     CreateDelegationTokenRequest, CreatePartitionsRequest, DeleteGroupsRequest,
-    DeleteTopicsRequest, ElectLeadersRequest, ExpireDelegationTokenRequest, FindCoordinatorRequest,
-    LeaveGroupRequest, OffsetDeleteRequest, RenewDelegationTokenRequest, SaslAuthenticateRequest,
-    SaslHandshakeRequest, UnregisterBrokerRequest, UpdateFeaturesRequest, WriteTxnMarkersRequest,
-    alter_configs_request,
+    DeleteShareGroupOffsetsRequest, DeleteTopicsRequest, ElectLeadersRequest,
+    ExpireDelegationTokenRequest, FindCoordinatorRequest, LeaveGroupRequest, OffsetDeleteRequest,
+    RenewDelegationTokenRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
+    UnregisterBrokerRequest, UpdateFeaturesRequest, WriteTxnMarkersRequest, alter_configs_request,
 };
 use protocol_tests::acls::{self, ALLOW_EVERYONE, AUTHORIZER, acl};
 use protocol_tests::broker::free_port;
 use protocol_tests::cluster::{Cluster, Discovery, Roles, create_request_on};
 use protocol_tests::log_dirs::{move_replica, utf8};
 use protocol_tests::quotas::alteration;
+use protocol_tests::share::set_start_offset;
 use protocol_tests::topics::{
     BROKER, BROKER_LOGGER, TOPIC, alter_option, create_request, delete_records, delete_topic,
     set_option,
@@ -56,6 +58,8 @@ const READING: &[&str] = &[
     "Get",
     "ApiVersions",
     "ConsumerGroupDescribe",
+    "ShareGroupDescribe",
+    "ReadShareGroupState",
 ];
 
 /// The APIs of logins, producers and consumers. Every API that is in neither list must leave a line.
@@ -77,6 +81,13 @@ const ORDINARY: &[&str] = &[
     "EndTxn",
     "TxnOffsetCommit",
     "PushTelemetry",
+    "ShareGroupHeartbeat",
+    "ShareFetch",
+    "ShareAcknowledge",
+    // Brokers send these on behalf of the consumers or administrators of share groups.
+    "InitializeShareGroupState",
+    "WriteShareGroupState",
+    "DeleteShareGroupState",
 ];
 
 /// A voter, an observer and two brokers, and the user `ann` at the first of these.
@@ -101,6 +112,9 @@ impl Administration {
             ("delegation.token.secret.key", SECRET),
             ("offsets.topic.num.partitions", "1"),
             ("offsets.topic.replication.factor", "2"),
+            ("group.share.enable", "true"),
+            ("share.coordinator.state.topic.num.partitions", "1"),
+            ("share.coordinator.state.topic.replication.factor", "2"),
             ("auto.leader.rebalance.enable", "false"),
         ];
         let mut cluster = Cluster::prepare(&nodes.map(|it| (BrokerKind::Barnabas, it)), &options);
@@ -364,6 +378,20 @@ impl Administration {
         );
     }
 
+    fn change_share_groups(&mut self) {
+        let fields = || json!({"resource": "queue", "key": "t"});
+        set_start_offset(&mut self.client, "queue", ("t", 0), 0);
+        let message = "reset the start offsets of a share group";
+        self.expect(1, "AlterShareGroupOffsets", message, fields());
+        let topic = DeleteShareGroupOffsetsRequestTopic::default().with_topic_name(topic_name("t"));
+        let request = DeleteShareGroupOffsetsRequest::default()
+            .with_group_id(group_id("queue"))
+            .with_topics(vec![topic]);
+        self.client.call(0, &request);
+        let message = "deleted the start offsets of a share group";
+        self.expect(1, "DeleteShareGroupOffsets", message, fields());
+    }
+
     fn change_groups(&mut self) {
         const OFFSETS: &str = "__consumer_offsets";
         // The answer may be an error, since the other broker lacks the listener of this client.
@@ -511,6 +539,7 @@ fn every_api_that_changes_something_logs_its_principal() {
     administration.change_logs();
     administration.change_access();
     administration.change_groups();
+    administration.change_share_groups();
     administration.change_cluster();
     administration.change_voters();
 
