@@ -24,7 +24,8 @@ def report(error, message):
 
 
 threading.Thread(target=consume, daemon=True).start()
-producer = Producer({**OPTIONS, "enable.idempotence": True})
+# Each reset removes the topic. By default, librdkafka waits for a missing topic only in its first 30 s.
+producer = Producer({**OPTIONS, "enable.idempotence": True, "topic.metadata.propagation.max.ms": 1_800_000})
 for line in sys.stdin:
     producer.produce(TOPIC, line.strip(), partition=0, on_delivery=report)
     producer.flush()
