@@ -12,16 +12,15 @@ use tokio::sync::{Notify, watch};
 
 use super::failure::Failure;
 use super::loaded::LoadedPartition;
-use super::partition::{Demand, SharePartition, Wanted};
+use super::partition::{Demand, SharePartition};
+use super::position::Position;
 use super::queue::Place;
 use super::session::ShareSession;
 use super::stats::Operation;
-use crate::log::batch_list::{BatchList, BatchRange};
 use crate::os::clock;
 use crate::os::tasks::Tasks;
 use crate::protocol::chunk::FileSlice;
 use crate::protocol::newer::share_fetch::AcquiredRecords;
-use crate::replica::partition::Partition;
 use crate::replica::traffic::Traffic;
 
 /// A request for records.
@@ -190,69 +189,5 @@ impl ShareFetch<'_> {
             }
         }
         Ok(None)
-    }
-}
-
-/// The place in the log at which a share partition continues.
-struct Position {
-    wanted: Wanted,
-    /// The offset up to which the group may read.
-    end_offset: i64,
-    is_read_committed: bool,
-}
-
-impl Position {
-    /// Returns `None` while the share partition is being loaded, or its window is full.
-    fn of(partition: &LoadedPartition, max_records: i64) -> Result<Option<Self>, Failure> {
-        let query =
-            |it: &SharePartition| Some((it.wanted(max_records)?, it.settings().is_read_committed));
-        let Some((wanted, is_read_committed)) = partition.read(query)?.flatten() else {
-            return Ok(None);
-        };
-        let end_offset = match is_read_committed {
-            true => partition.replica.offsets().last_stable_offset,
-            false => partition.replica.high_watermark(),
-        };
-        Ok(Some(Self {
-            wanted,
-            end_offset,
-            is_read_committed,
-        }))
-    }
-
-    fn has_records(&self) -> bool {
-        self.wanted.offset < self.end_offset
-    }
-
-    fn bytes(&self, replica: &Partition) -> u64 {
-        let reader = replica.reader();
-        match self.wanted.offset < reader.log_start_offset() {
-            // Only a read moves the share partition past deleted records.
-            true => u32::MAX.into(),
-            false => reader.bytes_between(self.wanted.offset, self.end_offset),
-        }
-    }
-
-    /// Lists the next batches. If they are deleted, the share partition skips them.
-    async fn read(
-        &self,
-        partition: &LoadedPartition,
-        max_bytes: u64,
-    ) -> Result<Option<BatchList>, Failure> {
-        let range = BatchRange {
-            offsets: self.wanted.offset..self.end_offset,
-            span: self.wanted.span,
-            max_bytes,
-            marks_aborted: self.is_read_committed,
-        };
-        let list = (partition.replica.list_batches(range).await).map_err(Failure::Partition)?;
-        let log_start = partition.replica.reader().log_start_offset();
-        if self.wanted.offset < log_start {
-            // The log of a follower may begin anew at any offset.
-            partition.check_leader()?;
-            partition.change(|state| state.skip_deleted(log_start))?;
-            return Ok(None);
-        }
-        Ok(list)
     }
 }

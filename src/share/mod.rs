@@ -9,6 +9,7 @@
 //! - `driver`: the task that loads it, ends its locks and writes its dead letters.
 //! - `queue`: the fetches that wait for one share partition.
 //! - `fetch`: acquires records from the share partitions of a request.
+//! - `position`: the batches that a share partition can acquire next.
 //! - `session`: the partitions that one member fetches from this broker.
 //! - `manager`: all sessions and loaded share partitions of a broker.
 //! - `failure`: why a share partition cannot serve a request.
@@ -20,6 +21,7 @@ pub(crate) mod fetch;
 pub(crate) mod loaded;
 mod manager;
 pub(crate) mod partition;
+mod position;
 mod queue;
 pub(crate) mod session;
 pub(crate) mod stats;

@@ -1,0 +1,71 @@
+//! Compares a share partition with its log, and lists the batches that it can acquire next.
+
+use super::failure::Failure;
+use super::loaded::LoadedPartition;
+use super::partition::{SharePartition, Wanted};
+use crate::log::batch_list::{BatchList, BatchRange};
+use crate::replica::partition::Partition;
+
+/// The place in the log at which a share partition continues.
+pub(super) struct Position {
+    pub(super) wanted: Wanted,
+    /// The offset up to which the group may read.
+    end_offset: i64,
+    is_read_committed: bool,
+}
+
+impl Position {
+    /// Returns `None` while the share partition is being loaded, or its window is full.
+    pub(super) fn of(partition: &LoadedPartition, max_records: i64) -> Result<Option<Self>, Failure> {
+        let query =
+            |it: &SharePartition| Some((it.wanted(max_records)?, it.settings().is_read_committed));
+        let Some((wanted, is_read_committed)) = partition.read(query)?.flatten() else {
+            return Ok(None);
+        };
+        let end_offset = match is_read_committed {
+            true => partition.replica.offsets().last_stable_offset,
+            false => partition.replica.high_watermark(),
+        };
+        Ok(Some(Self {
+            wanted,
+            end_offset,
+            is_read_committed,
+        }))
+    }
+
+    pub(super) fn has_records(&self) -> bool {
+        self.wanted.offset < self.end_offset
+    }
+
+    pub(super) fn bytes(&self, replica: &Partition) -> u64 {
+        let reader = replica.reader();
+        match self.wanted.offset < reader.log_start_offset() {
+            // Only a read moves the share partition past deleted records.
+            true => u32::MAX.into(),
+            false => reader.bytes_between(self.wanted.offset, self.end_offset),
+        }
+    }
+
+    /// Lists the next batches. If they are deleted, the share partition skips them.
+    pub(super) async fn read(
+        &self,
+        partition: &LoadedPartition,
+        max_bytes: u64,
+    ) -> Result<Option<BatchList>, Failure> {
+        let range = BatchRange {
+            offsets: self.wanted.offset..self.end_offset,
+            span: self.wanted.span,
+            max_bytes,
+            marks_aborted: self.is_read_committed,
+        };
+        let list = (partition.replica.list_batches(range).await).map_err(Failure::Partition)?;
+        let log_start = partition.replica.reader().log_start_offset();
+        if self.wanted.offset < log_start {
+            // The log of a follower may begin anew at any offset.
+            partition.check_leader()?;
+            partition.change(|state| state.skip_deleted(log_start))?;
+            return Ok(None);
+        }
+        Ok(list)
+    }
+}
