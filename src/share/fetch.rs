@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use tokio::sync::{Notify, watch};
 
+use super::confirmation::Confirmations;
 use super::failure::Failure;
 use super::loaded::LoadedPartition;
 use super::partition::{Demand, SharePartition};
@@ -30,6 +31,7 @@ pub(crate) struct ShareFetch<'a> {
     pub(crate) min_bytes: u64,
     /// Only the first batch of a response may exceed this.
     pub(crate) max_bytes: u64,
+    pub(crate) arrival: Instant,
     pub(crate) deadline: Instant,
     /// Decides whether the client may get this many bytes, before the first record is acquired.
     pub(crate) admits: &'a mut (dyn FnMut(u64) -> bool + Send + Sync),
@@ -107,9 +109,7 @@ impl ShareFetch<'_> {
         places: &[Place],
         is_late: bool,
     ) -> Attempt {
-        let is_over = self.session.lifetime.is_stopping()
-            || self.shutdown.is_stopping()
-            || *self.has_left.borrow();
+        let is_over = self.is_over();
         let mut attempt = Attempt {
             outcomes: Vec::with_capacity(partitions.len()),
             bytes: 0,
@@ -136,9 +136,22 @@ impl ShareFetch<'_> {
         if is_over || (available_bytes < self.min_bytes && !is_late) {
             return attempt;
         }
+        let mut requested = 0;
         for (done, at) in ready.iter().enumerate() {
-            if self.demand.max_records <= 0 {
+            if self.demand.max_records <= 0 || attempt.bytes >= self.max_bytes.max(1) {
                 break;
+            }
+            if !partitions[*at].is_confirmed_since(self.arrival) {
+                if done >= requested {
+                    let rest = ready[done..].iter().map(|at| &partitions[*at]);
+                    let confirmations =
+                        Confirmations::request(rest, self.demand.max_records, self.arrival);
+                    requested = done + confirmations.count;
+                    confirmations.finish().await;
+                }
+                if self.is_over() || !partitions[*at].is_confirmed_since(self.arrival) {
+                    continue;
+                }
             }
             let sharers = (ready.len() - done) as u64;
             let outcome = self.acquire(&partitions[*at], sharers, &mut attempt).await;
@@ -146,6 +159,12 @@ impl ShareFetch<'_> {
             attempt.outcomes[*at] = outcome;
         }
         attempt
+    }
+
+    fn is_over(&self) -> bool {
+        self.session.lifetime.is_stopping()
+            || self.shutdown.is_stopping()
+            || *self.has_left.borrow()
     }
 
     /// Acquires records of one share partition, which is one of `sharers` of the remaining bytes.

@@ -33,6 +33,9 @@ use crate::replica::partition::Partition;
 pub(super) const RETRY_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(100));
 pub(super) const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 
+/// The longest time for which the write of one share partition holds up the others of a fetch.
+pub(super) const CONFIRMATION_WAIT_MAX: Duration = Duration::from_secs(1);
+
 /// What all share partitions of a broker use.
 pub(super) struct Services {
     pub(super) persister: Arc<Persister>,
@@ -75,14 +78,17 @@ enum Phase {
 }
 
 type Confirmation = oneshot::Sender<Result<(), Failure>>;
+pub(super) type WriteOutcome = oneshot::Receiver<Result<(), Failure>>;
 
 struct Serving {
     state: SharePartition,
     /// The requests that wait for the next write, and for the one under way.
     queued: Vec<Confirmation>,
     writing: Vec<Confirmation>,
-    /// Whether a write or a check is under way.
-    is_busy: bool,
+    /// The start of the write or check that is under way.
+    busy_since: Option<Instant>,
+    /// The start of the last write that has succeeded.
+    confirmed_at: Option<Instant>,
     /// The check that is due, and the one under way. Their channels close when they end.
     next_check: Option<watch::Sender<()>>,
     check: Option<watch::Sender<()>>,
@@ -117,7 +123,7 @@ pub(super) enum Job {
 pub(crate) struct Unconfirmed {
     partition: Arc<LoadedPartition>,
     applied: Result<Tally, Failure>,
-    stored: Option<oneshot::Receiver<Result<(), Failure>>>,
+    stored: Option<WriteOutcome>,
 }
 
 impl Unconfirmed {
@@ -182,7 +188,7 @@ impl LoadedPartition {
                 let (confirmation, receiver) = oneshot::channel();
                 serving.queued.push(confirmation);
                 stored = Some(receiver);
-                let is_free = !serving.is_busy && serving.next_check.is_none();
+                let is_free = serving.busy_since.is_none() && serving.next_check.is_none();
                 write = is_free.then(|| self.begin_write(serving));
             }
             Ok(tally)
@@ -247,7 +253,7 @@ impl LoadedPartition {
             self.dead_letters_due.notify_one();
         }
         let has_job = serving.next_check.is_some() || serving.has_changes() || !is_used;
-        if serving.handed_over.is_some() || (has_job && !serving.is_busy) {
+        if serving.handed_over.is_some() || (has_job && serving.busy_since.is_none()) {
             self.job_ready.notify_one();
         }
         Ok(Some(changed))
@@ -264,6 +270,39 @@ impl LoadedPartition {
             2.. => return Err(Failure::NOT_LEADER),
         }
         Ok(role.leader_epoch)
+    }
+
+    /// Whether it is proved that no other leader had confirmed an acknowledgement at `arrival`.
+    pub(super) fn is_confirmed_since(&self, arrival: Instant) -> bool {
+        self.replica.leader_and_isr().replicas.len() == 1
+            || matches!(&self.inner.lock().phase, Phase::Serving(it) if it.confirmed_at >= Some(arrival))
+    }
+
+    /// Arranges a write that begins at or after `arrival`, unless there is no need. Returns its
+    /// outcome if that is expected soon. Its end also wakes the first waiting fetch.
+    pub(super) fn request_confirmation(&self, arrival: Instant) -> Option<WriteOutcome> {
+        if self.is_confirmed_since(arrival) {
+            return None;
+        }
+        // `with_serving` would wake the caller again.
+        let Phase::Serving(serving) = &mut self.inner.lock().phase else {
+            return None;
+        };
+        let now = clock::now();
+        if serving.retry_at.is_some_and(|at| at > now) {
+            return None;
+        }
+        let waiting = match serving.busy_since {
+            Some(began) if began >= arrival && serving.check.is_none() => &mut serving.writing,
+            Some(_) | None => &mut serving.queued,
+        };
+        // Fetches that do not wait leave at most one entry behind those that do.
+        waiting.pop_if(|it| it.is_closed());
+        let (confirmation, outcome) = oneshot::channel();
+        waiting.push(confirmation);
+        self.job_ready.notify_one();
+        let is_stuck = (serving.busy_since).is_some_and(|it| it + CONFIRMATION_WAIT_MAX <= now);
+        (!is_stuck && serving.retry_at.is_none()).then_some(outcome)
     }
 
     pub(super) fn count(&self, operation: Operation) {
@@ -328,7 +367,8 @@ impl LoadedPartition {
                 state: SharePartition::load(stored, inner.settings.clone()),
                 queued: Vec::new(),
                 writing: Vec::new(),
-                is_busy: false,
+                busy_since: None,
+                confirmed_at: None,
                 next_check: None,
                 check: None,
                 was_checked: false,
@@ -380,7 +420,7 @@ impl LoadedPartition {
     fn job_of(&self, serving: &mut Serving) -> Option<Job> {
         if let Some(write) = serving.handed_over.take() {
             return Some(Job::Write(write));
-        } else if serving.is_busy {
+        } else if serving.busy_since.is_some() {
             return Some(Job::Wait(None));
         }
         let retry_at =
@@ -389,7 +429,7 @@ impl LoadedPartition {
         let is_write_first =
             std::mem::take(&mut serving.was_checked) && has_changes && retry_at.is_none();
         if serving.next_check.is_some() && !is_write_first {
-            (serving.is_busy, serving.check) = (true, serving.next_check.take());
+            (serving.busy_since, serving.check) = (Some(clock::now()), serving.next_check.take());
             return Some(Job::Check);
         }
         has_changes.then(|| match retry_at {
@@ -407,7 +447,7 @@ impl LoadedPartition {
     }
 
     fn take_changes(&self, serving: &mut Serving) -> WriteState {
-        serving.is_busy = true;
+        serving.busy_since = Some(clock::now());
         std::mem::swap(&mut serving.writing, &mut serving.queued);
         (serving.state).begin_write(self.key.clone(), self.leader_epoch)
     }
@@ -419,9 +459,10 @@ impl LoadedPartition {
             return self.end_after(refusal);
         }
         let _ = self.with_serving(|serving| {
-            serving.is_busy = false;
+            let began = serving.busy_since.take();
             match &outcome {
                 Ok(()) => {
+                    serving.confirmed_at = began;
                     serving.state.commit_write(start_offset);
                     (serving.backoff, serving.retry_at) = (RETRY_BACKOFF, None);
                 }
@@ -459,7 +500,7 @@ impl LoadedPartition {
                 self.queue.offer(None);
                 return true;
             }
-            Ok(_) => (serving.is_busy, serving.was_checked) = (false, true),
+            Ok(_) => (serving.busy_since, serving.was_checked) = (None, true),
             Err(refusal) => {
                 // Waiting acknowledgements fail too. A second wait would outlast their requests.
                 let start_offset = self.take_changes(serving).start_offset;

@@ -10,11 +10,13 @@
 //! - `queue`: the fetches that wait for one share partition.
 //! - `fetch`: acquires records from the share partitions of a request.
 //! - `position`: the batches that a share partition can acquire next.
+//! - `confirmation`: the proof that this broker is still the leader.
 //! - `session`: the partitions that one member fetches from this broker.
 //! - `manager`: all sessions and loaded share partitions of a broker.
 //! - `failure`: why a share partition cannot serve a request.
 //! - `stats`: the counters for metrics.
 
+pub(crate) mod confirmation;
 mod driver;
 pub(crate) mod failure;
 pub(crate) mod fetch;

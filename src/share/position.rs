@@ -16,7 +16,10 @@ pub(super) struct Position {
 
 impl Position {
     /// Returns `None` while the share partition is being loaded, or its window is full.
-    pub(super) fn of(partition: &LoadedPartition, max_records: i64) -> Result<Option<Self>, Failure> {
+    pub(super) fn of(
+        partition: &LoadedPartition,
+        max_records: i64,
+    ) -> Result<Option<Self>, Failure> {
         let query =
             |it: &SharePartition| Some((it.wanted(max_records)?, it.settings().is_read_committed));
         let Some((wanted, is_read_committed)) = partition.read(query)?.flatten() else {
@@ -31,6 +34,11 @@ impl Position {
             end_offset,
             is_read_committed,
         }))
+    }
+
+    /// The number of offsets up to the end, including those that other members hold.
+    pub(super) fn offsets_left(&self) -> i64 {
+        self.end_offset.saturating_sub(self.wanted.offset)
     }
 
     pub(super) fn has_records(&self) -> bool {

@@ -50,12 +50,6 @@ impl Exchange {
         let is_known = self.epochs.start() == self.epochs.end();
         is_known && self.broker == other.broker && self.epochs == other.epochs
     }
-
-    /// Whether the broker may have been replaced by the leader of `other` without knowing it.
-    /// Acquisitions are not stored, so such a broker delivers from its outdated state, as in Kafka.
-    fn may_be_deposed_by(&self, other: &Self) -> bool {
-        self.broker != other.broker && self.epochs.start() < other.epochs.end()
-    }
 }
 
 /// The outcome of the acknowledgements for a partition.
@@ -104,7 +98,6 @@ pub(super) struct ShareHistory {
     broken_locks: BTreeMap<usize, (Duration, Queue, i64)>,
     sessions: usize,
     deliveries: usize,
-    deliveries_by_deposed_leaders: usize,
     dead_letters: usize,
 }
 
@@ -138,15 +131,11 @@ impl ShareHistory {
         let record = self.records.entry((queue, offset)).or_default();
         for (kind, answered_count, confirmation) in &record.confirmed {
             let is_allowed = *kind == AckType::Release && count > *answered_count;
-            if is_allowed || delivery.sent < confirmation.received {
-                continue;
-            }
             assert!(
-                delivery.may_be_deposed_by(confirmation),
+                is_allowed || delivery.sent < confirmation.received,
                 "lost acknowledgement: offset {offset} has the count {count} in {delivery:?} after \
                  {kind:?} of count {answered_count} in {confirmation:?}"
             );
-            self.deliveries_by_deposed_leaders += 1;
         }
         let until = delivery.sent + options.lock_duration;
         for (session, lock) in &record.locks {
@@ -260,10 +249,9 @@ impl fmt::Display for ShareHistory {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             out,
-            "{} deliveries of {} offsets, {} by deposed leaders, {} dead letters",
+            "{} deliveries of {} offsets, {} dead letters",
             self.deliveries,
             self.records.len(),
-            self.deliveries_by_deposed_leaders,
             self.dead_letters
         )
     }
@@ -306,11 +294,9 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "broker: 3")]
-    fn only_a_deposed_leader_may_deliver_an_accepted_record() {
-        let mut history = after(AckType::Accept, Outcome::Confirmed);
-        history.saw_delivery(&exchange(2, 1, 600), 0, 1);
-        history.saw_delivery(&exchange(3, 3, 600), 0, 2);
+    #[should_panic(expected = "lost acknowledgement")]
+    fn an_accepted_record_from_a_former_leader_is_found() {
+        after(AckType::Accept, Outcome::Confirmed).saw_delivery(&exchange(2, 1, 600), 0, 1);
     }
 
     #[test]

@@ -26,6 +26,7 @@ use crate::protocol::newer::share_fetch::{
     ShareFetchPartitionResponse, ShareFetchRequest, ShareFetchTopicResponse,
 };
 use crate::protocol::share_fetch_frame::ShareFetchFrame;
+use crate::share::confirmation::Confirmations;
 use crate::share::fetch::{Delivery, ShareFetch};
 use crate::share::loaded::LoadedPartition;
 use crate::share::partition::{AcquireMode, Demand};
@@ -65,7 +66,8 @@ pub(in crate::api) async fn share_fetch(
     let mode = check_limits(&request)?;
     let (shares, epoch) = (&ctx.broker.shares, request.share_session_epoch);
     let wait = Duration::from_millis(request.max_wait_ms.try_into().unwrap_or(0));
-    let deadline = clock::now() + wait;
+    let arrival = clock::now();
+    let deadline = arrival + wait;
     let mut requested = request.topics.iter().flat_map(|it| &it.partitions);
     let acknowledges = requested.any(|it| !it.acknowledgement_batches.is_empty());
     let mut has_left = ctx.session.end.watch_input();
@@ -103,6 +105,7 @@ pub(in crate::api) async fn share_fetch(
         },
         min_bytes: request.min_bytes.min(max_bytes).try_into().unwrap_or(0),
         max_bytes: max_bytes.try_into().unwrap_or(0),
+        arrival,
         deadline,
         lock_timeout_ms: lock_timeout_ms(&settings),
         partitions: Vec::new(),
@@ -116,6 +119,10 @@ pub(in crate::api) async fn share_fetch(
         fetch.ctx.broker.shares.close_session(&fetch.session);
     } else {
         fetch.update_session(&request);
+    }
+    if acknowledges {
+        // These writes run beside those of the acknowledgements.
+        Confirmations::request(fetch.partitions.iter(), fetch.demand.max_records, arrival);
     }
     Ok(Reply::PendingInOrder(Box::pin(fetch.respond(applied))))
 }
@@ -143,6 +150,7 @@ struct PendingFetch {
     demand: Demand,
     min_bytes: u64,
     max_bytes: u64,
+    arrival: Instant,
     deadline: Instant,
     lock_timeout_ms: i32,
     /// The share partitions from which records are acquired.
@@ -231,6 +239,7 @@ impl PendingFetch {
             demand: self.demand.clone(),
             min_bytes: self.min_bytes,
             max_bytes: self.max_bytes,
+            arrival: self.arrival,
             deadline: self.deadline,
             admits: &mut |bytes| *throttle_ms.insert(hold_back(bytes)) == 0,
             shutdown: &self.ctx.node.shutdown,
