@@ -97,6 +97,14 @@ fn a_directory_goes_to_apache_kafka_and_back() {
         None,
         Some(KafkaRelease::V4_1),
     ] {
+        if release == Some(KafkaRelease::V4_1) {
+            // Kafka 4.1 does not know level 2, which the metadata log now had for a while.
+            for (action, level) in [("upgrade", 2), ("downgrade", 1)] {
+                let (server, feature) = (broker.bootstrap(), format!("share.version={level}"));
+                let arguments = ["--bootstrap-server", &server, action, "--feature", &feature];
+                run_built_in_tool("features", &arguments, b"").expect_success();
+            }
+        }
         if !members.is_empty() {
             broker.stop();
             match release {
