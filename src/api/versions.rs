@@ -17,8 +17,8 @@ use super::context::NodeContext;
 use super::definition::Api;
 use super::state::client_metrics::cut_property;
 use super::text::to_str_bytes;
-use crate::controller;
 use crate::metadata::image::features::KRAFT_VERSION;
+use crate::metadata::support::SUPPORTED_FEATURES;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::process_check::ProcessCheck;
 use crate::protocol::tags;
@@ -112,7 +112,7 @@ fn is_valid_software_name(word: &str) -> bool {
 }
 
 fn supported_features(version: i16) -> Vec<SupportedFeatureKey> {
-    let known = controller::features::SUPPORTED_FEATURES.iter();
+    let known = SUPPORTED_FEATURES.iter();
     let readable =
         known.filter(|(_, levels)| version >= FIRST_VERSION_WITH_LEVEL_ZERO || levels.min > 0);
     let features = readable.map(|(name, levels)| {

@@ -137,6 +137,9 @@ impl ControllerState {
                     .with_new(Some(feature.feature_level))
             }
             Record::UnregisterBroker(it) => Change::new("unregistered a broker", it.broker_id),
+            Record::UnregisterController(it) => {
+                Change::new("unregistered a controller", it.controller_id)
+            }
             // New partitions are counted for their topic. The other records are no request's purpose.
             Record::Partition(_)
             | Record::ClearElr(_)

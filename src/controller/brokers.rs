@@ -59,6 +59,7 @@ impl ControllerState {
             fenced: same.as_ref().is_none_or(|b| b.fenced),
             in_controlled_shutdown: same.as_ref().is_some_and(|b| b.in_controlled_shutdown),
             log_dirs: request.directories,
+            cordoned_log_dirs: None,
         };
         if self.metadata_version() < MetadataVersion::DIRECTORIES {
             let directories = &mut self.deferred_registrations.directories;

@@ -10,35 +10,16 @@ use crate::config::share::DEAD_LETTER_TOPIC;
 use crate::metadata::image::brokers::SupportedLevels;
 use crate::metadata::image::configs::ResourceType;
 use crate::metadata::image::features::{
-    DEAD_LETTERS_LEVEL, ELIGIBLE_LEADER_REPLICAS_VERSION, GROUP_VERSION, KRAFT_VERSION,
-    SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION,
+    DEAD_LETTERS_LEVEL, ELIGIBLE_LEADER_REPLICAS_VERSION, KRAFT_VERSION, SHARE_VERSION,
 };
 use crate::metadata::record::{ClearElrRecord, FeatureLevelRecord, NoOpRecord, Record};
+use crate::metadata::support::{DISABLED, SUPPORTED_FEATURES, supported_levels};
 use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
 use crate::protocol::error::{ErrorCode, Refusal};
 
 use super::decision::{ControllerResult, Decision};
 use super::requests::{FeatureUpdate, UpdateFeatures, UpgradeType};
 use super::state::ControllerState;
-
-/// The range of levels of each feature that Kafka 4.1 supports, and for share groups Kafka 4.4.
-pub(crate) const SUPPORTED_FEATURES: [(&str, SupportedLevels); 6] = [
-    (GROUP_VERSION, SupportedLevels { min: 0, max: 1 }),
-    (TRANSACTION_VERSION, SupportedLevels { min: 0, max: 2 }),
-    (
-        ELIGIBLE_LEADER_REPLICAS_VERSION,
-        SupportedLevels { min: 0, max: 1 },
-    ),
-    (KRAFT_VERSION, SupportedLevels { min: 0, max: 1 }),
-    (
-        METADATA_VERSION,
-        SupportedLevels {
-            min: MetadataVersion::OLDEST.0,
-            max: MetadataVersion::NEWEST.0,
-        },
-    ),
-    (SHARE_VERSION, SupportedLevels { min: 0, max: 2 }),
-];
 
 /// Dependencies between features: (feature, level, required feature, its minimum level). The
 /// feature can have this level or a higher one only if the required feature has its minimum level.
@@ -48,8 +29,6 @@ const DEPENDENCIES: [(&str, i16, &str, i16); 1] = [(
     METADATA_VERSION,
     MetadataVersion::ELIGIBLE_LEADER_REPLICAS.0,
 )];
-
-const DISABLED: SupportedLevels = SupportedLevels { min: 0, max: 0 };
 
 #[cfg(test)]
 pub(super) fn supported_features() -> Vec<crate::metadata::record::FeatureRange> {
@@ -179,8 +158,7 @@ impl ControllerState {
     /// neither has the required level nor gets it in the same request
     /// (org.apache.kafka.server.common.Feature.validateVersion).
     fn dependency_error(&self, name: &str, level: i16, all: &[&FeatureUpdate]) -> Option<String> {
-        let known = SUPPORTED_FEATURES.iter().map(|(known, _)| *known);
-        if !known.chain([STREAMS_VERSION]).any(|known| known == name) {
+        if SUPPORTED_FEATURES.iter().all(|(known, _)| *known != name) {
             return Some(format!("Feature {name} not found."));
         }
         let (_, _, needed, least) = DEPENDENCIES
@@ -224,9 +202,7 @@ impl ControllerState {
     /// Returns an error message if a registered broker or controller does not support this level of
     /// the feature.
     fn unsupported_level_error(&self, name: &str, level: i16, voters: &[NodeId]) -> Option<String> {
-        let own = SUPPORTED_FEATURES.iter().find(|(known, _)| *known == name);
-        let own = own.map_or(DISABLED, |(_, levels)| *levels);
-        let id = self.settings.node_id;
+        let (id, own) = (self.settings.node_id, supported_levels(name));
         if let Some(why) = level_range_error(&format!("Local controller {id}"), own, level) {
             return Some(why);
         }
@@ -280,5 +256,8 @@ fn check_metadata_version(current: i16, update: &FeatureUpdate) -> Result<(), St
              information."
         }
     };
-    Err(format!("Invalid metadata.version {level}. {why}"))
+    Err(match MetadataVersion(current) < MetadataVersion::KAFKA_4_2 {
+        true => format!("Invalid metadata.version {level}. {why}"),
+        false => format!("Unsupported metadata.version downgrade from {current} to {level}. {why}"),
+    })
 }

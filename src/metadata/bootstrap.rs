@@ -16,7 +16,7 @@ use super::version::{METADATA_VERSION, MetadataVersion};
 /// highest level of share groups that this release of Kafka supports.
 pub(crate) fn default_feature_records() -> Vec<Record> {
     feature_records(&[
-        (METADATA_VERSION, MetadataVersion::NEWEST.0),
+        (METADATA_VERSION, MetadataVersion::DEFAULT.0),
         (ELIGIBLE_LEADER_REPLICAS_VERSION, 1),
         (GROUP_VERSION, 1),
         (SHARE_VERSION, 1),
@@ -71,7 +71,7 @@ pub(crate) fn bootstrap_records(formatted: Vec<Record>, min_insync_replicas: u32
 /// The metadata.version for which the cluster was formatted.
 fn metadata_version_of(formatted: &[Record]) -> MetadataVersion {
     let levels = formatted.iter().filter_map(Record::metadata_version);
-    levels.last().unwrap_or(MetadataVersion::NEWEST)
+    levels.last().unwrap_or(MetadataVersion::DEFAULT)
 }
 
 /// Returns the records that a controller writes when it becomes active: the abort of a metadata
@@ -109,7 +109,7 @@ mod tests {
         let mut formatted = feature_records(&[
             (TRANSACTION_VERSION, 2),
             (SHARE_VERSION, 1),
-            (METADATA_VERSION, MetadataVersion::NEWEST.0),
+            (METADATA_VERSION, MetadataVersion::DEFAULT.0),
             (GROUP_VERSION, 1),
             (ELIGIBLE_LEADER_REPLICAS_VERSION, 1),
         ]);

@@ -7,6 +7,7 @@
 //! - `view`: queries on the image for request handlers
 //! - `version`: the record versions that each metadata.version allows
 //! - `releases`: the releases of Kafka by their metadata.version
+//! - `support`: the levels that this release supports, and why it refuses others
 //! - `bootstrap`: the first records of a new cluster
 
 pub(crate) mod bootstrap;
@@ -15,5 +16,6 @@ pub(crate) mod names;
 pub(crate) mod placement;
 pub(crate) mod record;
 pub(crate) mod releases;
+pub(crate) mod support;
 pub(crate) mod version;
 pub(crate) mod view;

@@ -67,7 +67,7 @@ macro_rules! records {
 }
 
 records! {
-    0 RegisterBroker(RegisterBrokerRecord) 0..=3;
+    0 RegisterBroker(RegisterBrokerRecord) 0..=4;
     1 UnregisterBroker(UnregisterBrokerRecord) 0..=0;
     2 Topic(TopicRecord) 0..=0;
     3 Partition(PartitionRecord) 0..=2;
@@ -81,7 +81,7 @@ records! {
     12 FeatureLevel(FeatureLevelRecord) 0..=0;
     14 ClientQuota(ClientQuotaRecord) 0..=0;
     15 ProducerIds(ProducerIdsRecord) 0..=0;
-    17 BrokerRegistrationChange(BrokerRegistrationChangeRecord) 0..=2;
+    17 BrokerRegistrationChange(BrokerRegistrationChangeRecord) 0..=3;
     18 AccessControlEntry(AccessControlEntryRecord) 0..=0;
     19 RemoveAccessControlEntry(RemoveAccessControlEntryRecord) 0..=0;
     20 NoOp(NoOpRecord) 0..=0;
@@ -93,6 +93,7 @@ records! {
     26 RemoveDelegationToken(RemoveDelegationTokenRecord) 0..=0;
     27 RegisterController(RegisterControllerRecord) 0..=0;
     28 ClearElr(ClearElrRecord) 0..=0;
+    29 UnregisterController(UnregisterControllerRecord) 0..=0;
 }
 
 impl Record {
@@ -131,7 +132,7 @@ impl Record {
     /// Returns the record without the fields that do not exist at this metadata.version.
     pub(crate) fn without_newer_fields(self, at: MetadataVersion) -> Self {
         if at >= MetadataVersion::ELIGIBLE_LEADER_REPLICAS {
-            // Levels after this one add no fields.
+            // The controller sets the fields of later levels only from those levels on.
             return self;
         }
         Self::decode(&self.encode(at)).unwrap_or(self)
@@ -142,14 +143,18 @@ impl Record {
         match self {
             Self::RegisterBroker(_) if at < MetadataVersion::MIGRATION => 1,
             Self::RegisterBroker(_) if at < MetadataVersion::DIRECTORIES => 2,
-            Self::RegisterBroker(_) => 3,
+            Self::RegisterBroker(_) if at < MetadataVersion::CORDONED_DIRECTORIES => 3,
+            Self::RegisterBroker(_) => 4,
             Self::Partition(_) | Self::PartitionChange(_) => {
                 i16::from(at >= MetadataVersion::DIRECTORIES)
                     + i16::from(at >= MetadataVersion::ELIGIBLE_LEADER_REPLICAS)
             }
             // Like Kafka, write the lowest version that has all fields in use.
             Self::BrokerRegistrationChange(change) => {
-                if !change.log_dirs.is_empty() && at >= MetadataVersion::DIRECTORIES {
+                if change.cordoned_log_dirs.is_some() && at >= MetadataVersion::CORDONED_DIRECTORIES
+                {
+                    3
+                } else if !change.log_dirs.is_empty() && at >= MetadataVersion::DIRECTORIES {
                     2
                 } else {
                     i16::from(change.in_controlled_shutdown != 0)
@@ -176,7 +181,8 @@ impl Record {
             | Self::AbortTransaction(_)
             | Self::RemoveDelegationToken(_)
             | Self::RegisterController(_)
-            | Self::ClearElr(_) => 0,
+            | Self::ClearElr(_)
+            | Self::UnregisterController(_) => 0,
         }
     }
 
@@ -217,6 +223,7 @@ message! {
         [1..] in_controlled_shutdown: bool,
     } tagged {
         [3..] 0 log_dirs: Vec<DirectoryId>,
+        [4..] 1 cordoned_log_dirs: Option<Vec<DirectoryId>>,
     }
 
     /// The removal of a broker registration.
@@ -338,7 +345,7 @@ message! {
         next_producer_id: ProducerId = ProducerId(0),
     }
 
-    /// A change of a broker registration; fields that are zero or empty keep their value.
+    /// A change of a broker registration; fields that have their default keep their value.
     pub(crate) struct BrokerRegistrationChangeRecord {
         broker_id: NodeId = NodeId(0),
         broker_epoch: i64,
@@ -346,6 +353,7 @@ message! {
         0 fenced: i8 = 0,
         [1..] 1 in_controlled_shutdown: i8 = 0,
         [2..] 2 log_dirs: Vec<DirectoryId>,
+        [3..] 3 cordoned_log_dirs: Option<Vec<DirectoryId>>,
     }
 
     /// A new access control entry.
@@ -435,6 +443,11 @@ message! {
     pub(crate) struct ClearElrRecord {
         topic_name: String,
     }
+
+    /// The removal of a controller's registration.
+    pub(crate) struct UnregisterControllerRecord {
+        controller_id: NodeId = NodeId(0),
+    }
 }
 
 #[cfg(test)]
@@ -519,6 +532,8 @@ pub(crate) mod tests {
         assert_eq!(version(&change), 1);
         change.log_dirs.push(DirectoryId::UNASSIGNED);
         assert_eq!(version(&change), 2);
+        change.cordoned_log_dirs = Some(Vec::new());
+        assert_eq!(version(&change), 3);
     }
 
     #[test]
@@ -545,7 +560,8 @@ pub(crate) mod tests {
             (17, [3, 1, 1]),
             (22, [3, 1, 1]),
             (23, [3, 2, 2]),
-            (27, [3, 2, 2]),
+            (29, [3, 2, 2]),
+            (30, [4, 2, 2]),
         ] {
             let at = MetadataVersion(level);
             for (record, version) in [&broker, &partition, &change].into_iter().zip(versions) {

@@ -9,7 +9,7 @@ pub(crate) const METADATA_VERSION: &str = "metadata.version";
 pub(crate) struct MetadataVersion(pub(crate) i16);
 
 /// The levels that added records or fields. A downgrade below one of them loses metadata.
-const CHANGES: [MetadataVersion; 8] = [
+const CHANGES: [MetadataVersion; 11] = [
     MetadataVersion(7),
     MetadataVersion(8),
     MetadataVersion::SCRAM,
@@ -18,10 +18,13 @@ const CHANGES: [MetadataVersion; 8] = [
     MetadataVersion::CONTROLLER_REGISTRATIONS,
     MetadataVersion::DIRECTORIES,
     MetadataVersion::ELIGIBLE_LEADER_REPLICAS,
+    MetadataVersion::CORDONED_DIRECTORIES,
+    MetadataVersion::CIDR_ACLS,
+    MetadataVersion::CONTROLLER_UNREGISTRATION,
 ];
 
 impl MetadataVersion {
-    /// The oldest level that Kafka 4.1 supports (3.3-IV3).
+    /// The oldest level that Kafka 4 supports (3.3-IV3).
     pub(crate) const OLDEST: Self = Self(7);
     /// The first level with version 2 of RegisterBrokerRecord (3.4-IV0).
     pub(crate) const MIGRATION: Self = Self(8);
@@ -39,8 +42,23 @@ impl MetadataVersion {
     pub(crate) const DIRECTORIES: Self = Self(17);
     /// The first level with eligible leader replicas (4.0-IV1, KIP-966).
     pub(crate) const ELIGIBLE_LEADER_REPLICAS: Self = Self(23);
-    /// The newest level of Kafka 4.1 (4.1-IV1).
-    pub(crate) const NEWEST: Self = Self(27);
+    /// The level of a new cluster for which no release is named: the newest that Kafka 4.1 can
+    /// open (4.1-IV1).
+    pub(crate) const DEFAULT: Self = Self(27);
+    /// The first level of Kafka 4.2 (4.2-IV0).
+    pub(crate) const KAFKA_4_2: Self = Self(28);
+    /// The first level of Kafka 4.3 (4.3-IV0).
+    pub(crate) const KAFKA_4_3: Self = Self(30);
+    /// The first level with cordoned log directories (KIP-1066).
+    pub(crate) const CORDONED_DIRECTORIES: Self = Self::KAFKA_4_3;
+    /// The first level of Kafka 4.4 (4.4-IV0).
+    pub(crate) const KAFKA_4_4: Self = Self(31);
+    /// The first level at which the host of an ACL may be a range of addresses (4.4-IV1).
+    pub(crate) const CIDR_ACLS: Self = Self(32);
+    /// The first level at which a controller can be unregistered (4.4-IV2, KIP-1312).
+    pub(crate) const CONTROLLER_UNREGISTRATION: Self = Self(33);
+    /// The newest supported level, that of Kafka 4.4 (4.4-IV2).
+    pub(crate) const NEWEST: Self = Self(33);
 
     /// The version of Fetch between brokers (MetadataVersion.fetchRequestVersion).
     pub(crate) fn fetch_version(self) -> i16 {
@@ -82,6 +100,8 @@ mod tests {
         for (from, to) in [(27, 23), (22, 17), (21, 20), (16, 15), (13, 13), (10, 8)] {
             assert!(!loses(from, to), "{from} to {to}");
         }
+        assert!(!loses(29, 27) && !loses(31, 30));
+        assert!(loses(30, 29) && loses(32, 31) && loses(33, 32));
         for (from, to) in [(27, 22), (23, 22), (17, 16), (21, 7), (14, 13), (8, 7)] {
             assert!(loses(from, to), "{from} to {to}");
         }

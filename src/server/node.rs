@@ -27,8 +27,8 @@ use crate::log::dirs::LogDirs;
 use crate::log::dirs::log_dir::LockedDir;
 use crate::log::layout::LOCK;
 use crate::metadata::bootstrap;
-use crate::metadata::image::features::{DEAD_LETTERS_LEVEL, SHARE_VERSION};
 use crate::metadata::record::{ProducerIdsRecord, Record};
+use crate::metadata::version::MetadataVersion;
 use crate::os::disk::Disk;
 use crate::os::random;
 use crate::os::tasks::{Tasks, WorkerPool};
@@ -79,12 +79,10 @@ impl Node {
         });
         let tls = tls.map_err(|(listener, source)| Fault::Tls { listener, source })?;
         let sasl = NodeSasl::load(&config, plan.membership.is_only_voter())?;
-        let mut first_records = first_records(&config, &plan)?;
+        let mut first_records = first_records(&config, &plan, dev.is_some())?;
         if let Some(dev) = &dev {
             // Empty directories deserve no warning here.
             plan.empty_dirs.clear();
-            let dead_letters = [(SHARE_VERSION, DEAD_LETTERS_LEVEL)];
-            first_records.extend(bootstrap::feature_records(&dead_letters));
             first_records.push(Record::from(ProducerIdsRecord {
                 broker_id: NodeId(-1),
                 broker_epoch: -1,
@@ -266,12 +264,17 @@ impl Node {
 }
 
 /// The first records of a new cluster: those of `format`, or the defaults with the users of variables.
-fn first_records(config: &BrokerConfig, plan: &StartPlan) -> Result<Vec<Record>, Fault> {
+/// A cluster of `barnabas dev` has all features, since it never returns to Kafka 4.1.
+fn first_records(config: &BrokerConfig, plan: &StartPlan, is_dev: bool) -> Result<Vec<Record>, Fault> {
     if let Some(formatted) = &plan.bootstrap_records {
         return Ok(formatted.clone());
     }
     let users = credentials::first_users(config).map_err(|why| Fault::Option(why.message))?;
-    Ok([bootstrap::default_feature_records(), users].concat())
+    let features = match is_dev {
+        true => bootstrap::feature_records(&MetadataVersion::NEWEST.default_levels()),
+        false => bootstrap::default_feature_records(),
+    };
+    Ok([features, users].concat())
 }
 
 /// Reads the stored users if other voters may log in at this one with SCRAM.

@@ -13,7 +13,7 @@ pub(super) const RELEASE_VERSION: Argument = Argument::with_value(
     "--release-version",
     "-r",
     "RELEASE_VERSION",
-    "The release of Kafka whose features are meant, from 3.3 to 4.1, which is the default.",
+    "The release of Kafka whose features are meant, from 3.3 to 4.4. The default is 4.1.",
 );
 
 pub(super) const PARSER: Parser = Parser {

@@ -254,7 +254,7 @@ fn feature_levels(
             ));
         }
         (None, Some(level)) => MetadataVersion(level),
-        (release, None) => release.unwrap_or(MetadataVersion::NEWEST),
+        (release, None) => release.unwrap_or(MetadataVersion::DEFAULT),
     };
 
     let mut names: Vec<&str> = FEATURES.iter().map(|feature| feature.name).collect();

@@ -33,6 +33,8 @@ pub(crate) struct BrokerRegistration {
     pub(crate) is_migrating_zk_broker: bool,
     /// The ids of the broker's online log directories, sorted.
     pub(crate) directories: Vec<DirectoryId>,
+    /// The log directories that take no new replicas, sorted; `None` until a heartbeat reports them.
+    pub(crate) cordoned_directories: Option<Vec<DirectoryId>>,
 }
 
 /// The registration of a controller.
@@ -126,8 +128,6 @@ impl Brokers {
     }
 
     pub(super) fn register(&mut self, record: &RegisterBrokerRecord) {
-        let mut directories = record.log_dirs.clone();
-        directories.sort_unstable();
         let registration = BrokerRegistration {
             id: record.broker_id,
             epoch: record.broker_epoch,
@@ -138,7 +138,8 @@ impl Brokers {
             fenced: record.fenced,
             in_controlled_shutdown: record.in_controlled_shutdown,
             is_migrating_zk_broker: record.is_migrating_zk_broker,
-            directories,
+            directories: sorted_ids(&record.log_dirs),
+            cordoned_directories: record.cordoned_log_dirs.as_deref().map(sorted_ids),
         };
         Arc::make_mut(&mut self.0).insert(record.broker_id, Arc::new(registration));
     }
@@ -177,8 +178,10 @@ impl Brokers {
         }
         broker.fenced = fenced;
         if !record.log_dirs.is_empty() {
-            broker.directories.clone_from(&record.log_dirs);
-            broker.directories.sort_unstable();
+            broker.directories = sorted_ids(&record.log_dirs);
+        }
+        if let Some(cordoned) = &record.cordoned_log_dirs {
+            broker.cordoned_directories = Some(sorted_ids(cordoned));
         }
         Ok(())
     }
@@ -196,6 +199,7 @@ impl Brokers {
                 fenced: broker.fenced,
                 in_controlled_shutdown: broker.in_controlled_shutdown,
                 log_dirs: broker.directories.clone(),
+                cordoned_log_dirs: broker.cordoned_directories.clone(),
             }));
         }
     }
@@ -241,6 +245,11 @@ impl Controllers {
         Arc::make_mut(&mut self.0).insert(record.controller_id, Arc::new(registration));
     }
 
+    pub(super) fn unregister(&mut self, id: NodeId) -> Result<(), ReplayError> {
+        let removed = Arc::make_mut(&mut self.0).remove(&id);
+        removed.map(drop).ok_or(ReplayError::UnknownController(id))
+    }
+
     pub(super) fn append_records(&self, out: &mut Vec<Record>) {
         for controller in self.sorted() {
             out.push(Record::RegisterController(RegisterControllerRecord {
@@ -252,6 +261,12 @@ impl Controllers {
             }));
         }
     }
+}
+
+fn sorted_ids(directories: &[DirectoryId]) -> Vec<DirectoryId> {
+    let mut sorted = directories.to_vec();
+    sorted.sort_unstable();
+    sorted
 }
 
 fn supported_levels(features: &[FeatureRange]) -> BTreeMap<String, SupportedLevels> {

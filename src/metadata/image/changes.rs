@@ -55,6 +55,9 @@ impl Changes {
             Record::RegisterController(body) => {
                 self.controllers.insert(body.controller_id);
             }
+            Record::UnregisterController(body) => {
+                self.controllers.insert(body.controller_id);
+            }
             Record::FeatureLevel(_) => self.features = true,
             Record::ClientQuota(_) => self.quotas = true,
             Record::ProducerIds(_) => self.producer_ids = true,

@@ -14,6 +14,8 @@ pub(crate) enum ReplayError {
     /// The record refers to a broker that is not registered with this broker epoch.
     #[error("broker {0} is not registered with epoch {1}")]
     UnknownBroker(NodeId, i64),
+    #[error("controller {0} is not registered")]
+    UnknownController(NodeId),
     /// The record contains an undefined value for a field such as the resource type.
     #[error("{0} is not a valid {1}")]
     InvalidCode(i8, &'static str),

@@ -16,7 +16,7 @@ pub(crate) const SHARE_VERSION: &str = "share.version";
 pub(crate) const DEAD_LETTERS_LEVEL: i16 = 2;
 /// The feature that determines the transaction protocol (KIP-890).
 pub(crate) const TRANSACTION_VERSION: &str = "transaction.version";
-/// The feature that enables streams groups (KIP-1071); Kafka 4.1 supports only level 0.
+/// The feature that enables streams groups (KIP-1071).
 pub(crate) const STREAMS_VERSION: &str = "streams.version";
 /// The feature for the voters of the quorum (KIP-853), whose level is stored in control records.
 pub(crate) const KRAFT_VERSION: &str = "kraft.version";
@@ -31,10 +31,10 @@ impl Features {
         self.0.get(name).copied().unwrap_or(0)
     }
 
-    /// The finalized metadata.version. The newest level applies until a record finalizes one.
+    /// The finalized metadata.version. The default level applies until a record finalizes one.
     pub(crate) fn metadata_version(&self) -> MetadataVersion {
         let level = self.0.get(METADATA_VERSION);
-        level.map_or(MetadataVersion::NEWEST, |level| MetadataVersion(*level))
+        level.map_or(MetadataVersion::DEFAULT, |level| MetadataVersion(*level))
     }
 
     /// All enabled features with their levels, sorted by name.

@@ -142,6 +142,9 @@ impl MetadataImage {
             Record::UnfenceBroker(body) => self.brokers.set_fenced(body.id, body.epoch, false)?,
             Record::BrokerRegistrationChange(body) => self.brokers.change(body)?,
             Record::RegisterController(body) => self.controllers.register(body),
+            Record::UnregisterController(body) => {
+                self.controllers.unregister(body.controller_id)?;
+            }
             Record::Topic(body) => self.topics.create_topic(body)?,
             Record::Partition(body) => self.topics.set_partition(body)?,
             Record::PartitionChange(body) => self.topics.change_partition(body)?,
@@ -203,7 +206,7 @@ pub(crate) mod tests {
         let mut image = MetadataImage::default();
         for value in log.lines().map(decode_hex) {
             let record = Record::decode(&value).unwrap();
-            assert_eq!(record.encode(MetadataVersion::NEWEST), value, "{record:?}");
+            assert_eq!(record.encode(MetadataVersion::DEFAULT), value, "{record:?}");
             image.replay(&record).unwrap();
         }
         image

@@ -61,7 +61,7 @@ pub(crate) const TOOL: Tool = Tool::with_subcommands(
             },
             Command {
                 name: "version-mapping",
-                text: "Print the levels of all features in a release, by default in the newest.",
+                text: "Print the levels of all features in a release, by default in 4.1.",
                 arguments: &[RELEASE_VERSION],
             },
             Command {

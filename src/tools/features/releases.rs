@@ -4,11 +4,11 @@ use crate::metadata::releases::FEATURES;
 use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
 use crate::tools::output::print_line;
 
-/// Prints the level of each feature in a release, by default in the newest.
+/// Prints the level of each feature in a release, by default in that of a new cluster.
 pub(crate) fn print_levels(release: Option<&str>) -> Result<(), String> {
-    let ends = [MetadataVersion::OLDEST, MetadataVersion::NEWEST];
-    let [oldest, newest] = ends.map(|version| version.name().unwrap_or_default());
-    let name = release.unwrap_or(newest);
+    let name_of = |version: MetadataVersion| version.name().unwrap_or_default();
+    let [oldest, newest] = [MetadataVersion::OLDEST, MetadataVersion::NEWEST].map(name_of);
+    let name = release.unwrap_or_else(|| name_of(MetadataVersion::DEFAULT));
     let Some(version) = MetadataVersion::from_name(name) else {
         return Err(format!(
             "Unknown release version '{name}'. Supported versions are: {oldest} to {newest}"
