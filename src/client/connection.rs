@@ -105,6 +105,12 @@ impl Connection {
         &self.api_versions
     }
 
+    /// The finalized levels of features that the node had when the connection was opened.
+    pub(crate) fn finalized_levels(&self) -> impl Iterator<Item = (&str, i16)> {
+        let features = self.api_versions.finalized_features.iter();
+        features.map(|it| (it.name.as_str(), it.max_version_level))
+    }
+
     /// The newest version of `R` that both sides support.
     pub(crate) fn version_of<R: Request>(&self) -> Option<i16> {
         let broker = self.versions.get(&R::KEY)?;

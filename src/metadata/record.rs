@@ -58,6 +58,16 @@ macro_rules! records {
             }
         }
 
+        impl RecordType {
+            /// Whether this release can decode such a record.
+            pub(crate) fn is_known(self) -> bool {
+                self.frame == FRAME_VERSION && match self.kind {
+                    $($kind => (0..=$last).contains(&self.version),)*
+                    _ => false,
+                }
+            }
+        }
+
         $(impl From<$body> for Record {
             fn from(body: $body) -> Self {
                 Self::$variant(body)
@@ -96,6 +106,34 @@ records! {
     29 UnregisterController(UnregisterControllerRecord) 0..=0;
 }
 
+/// The three numbers with which the value of a record starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RecordType {
+    frame: u32,
+    pub(crate) kind: u32,
+    pub(crate) version: u32,
+}
+
+impl RecordType {
+    /// The type of the record with this value; `None` if the value is malformed.
+    pub(crate) fn of(mut value: &[u8]) -> Option<Self> {
+        Self::take(&mut value)
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        Some(Self {
+            frame: varint::take_unsigned(input)?,
+            kind: varint::take_unsigned(input)?,
+            version: varint::take_unsigned(input)?,
+        })
+    }
+
+    /// Whether this is a FeatureLevelRecord, or the start or an end of a metadata transaction.
+    pub(crate) fn affects_levels(self) -> bool {
+        matches!(self.kind, 12 | 23..=25)
+    }
+}
+
 impl Record {
     /// Decodes the value of a metadata record.
     pub(crate) fn decode(value: &[u8]) -> Result<Self, Malformed> {
@@ -105,13 +143,12 @@ impl Record {
     /// Decodes the value of a metadata record, and returns the record version with it.
     pub(crate) fn decode_with_version(value: &[u8]) -> Result<(Self, i16), Malformed> {
         let mut input = value;
-        let mut header = || varint::take_unsigned(&mut input).ok_or(Malformed::Varint);
-        let (frame, kind, version) = (header()?, header()?, header()?);
-        if frame != FRAME_VERSION {
+        let found = RecordType::take(&mut input).ok_or(Malformed::Varint)?;
+        if found.frame != FRAME_VERSION {
             return Err(Malformed::Unknown);
         }
-        let version = i16::try_from(version).map_err(|_| Malformed::Unknown)?;
-        Ok((Self::read_body(kind, version, input)?, version))
+        let version = i16::try_from(found.version).map_err(|_| Malformed::Unknown)?;
+        Ok((Self::read_body(found.kind, version, input)?, version))
     }
 
     /// Encodes the record in the version that belongs to this metadata.version.

@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::client::HostAndPort;
+use crate::metadata::support::{Unsupported, newest_release};
 
 /// The reason why the quorum could not start or had to stop.
 #[derive(Debug, thiserror::Error)]
@@ -39,6 +40,16 @@ pub(crate) enum Fault {
         offset: i64,
         source: Box<dyn Error + Send + Sync>,
     },
+    /// The metadata log, or the cluster of a controller, needs what this release lacks.
+    #[error("{place}: {cause}")]
+    Unsupported { place: String, cause: Unsupported },
+    /// The same for a directory whose cluster has not run yet.
+    #[error(
+        "{path} was formatted for {}. Use a newer release of Barnabas, or empty the directories of \
+         this node, which has no metadata yet, and format them with --release-version {}.",
+        .cause.cause(), newest_release()
+    )]
+    UnsupportedFormat { path: PathBuf, cause: Unsupported },
     /// `quorum-state` or `quorum-anchor` is not valid JSON.
     #[error("{path} cannot be read")]
     State {
@@ -63,6 +74,14 @@ pub(crate) enum Fault {
     },
     #[error("the thread of the metadata quorum ended unexpectedly")]
     Ended,
+}
+
+impl Fault {
+    /// The fault for the levels that the controller at `address` reports.
+    pub(crate) fn unsupported_cluster(address: &HostAndPort, cause: Unsupported) -> Self {
+        let place = format!("this node cannot join the cluster of the controller at {address}");
+        Self::Unsupported { place, cause }
+    }
 }
 
 /// Turns an I/O error into a [`Fault`] with the failed action and the path.

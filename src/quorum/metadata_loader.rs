@@ -13,7 +13,8 @@ use tokio::sync::watch;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::changes::Changes;
 use crate::metadata::image::features::{DEAD_LETTERS_LEVEL, SHARE_VERSION};
-use crate::metadata::record::Record;
+use crate::metadata::record::{Record, RecordType};
+use crate::metadata::support::{Unsupported, check_levels};
 use crate::os::clock;
 use crate::protocol::records::batch::Batch;
 use crate::protocol::records::record::{BadRecord, Records};
@@ -233,7 +234,10 @@ impl MetadataLoader {
         changes: &mut Changes,
     ) -> Result<(), Fault> {
         let unreadable = |source| Fault::Record { offset, source };
-        let record = Record::decode(value).map_err(|bad| unreadable(bad.into()))?;
+        let record = Record::decode(value).map_err(|bad| {
+            let unsupported = self.explain_unknown_record(value, offset);
+            unsupported.unwrap_or_else(|| unreadable(bad.into()))
+        })?;
         if self.position.last_timestamp >= self.publisher.created_ms {
             self.publisher.counts.lock().count_change(&record);
         }
@@ -245,6 +249,16 @@ impl MetadataLoader {
         }
         let replayed = self.image.replay_and_track(&record, changes);
         replayed.map_err(|contradiction| unreadable(contradiction.into()))
+    }
+
+    /// The fault for a record of a newer release, which names the level if that is the cause.
+    fn explain_unknown_record(&self, value: &[u8], offset: i64) -> Option<Fault> {
+        let unknown = RecordType::of(value).filter(|it| !it.is_known())?;
+        let levels = check_levels(self.image.features.enabled_levels());
+        Some(Fault::Unsupported {
+            place: format!("the metadata log cannot be read from offset {offset} on"),
+            cause: levels.err().unwrap_or(Unsupported::Record(unknown)),
+        })
     }
 
     fn publish(&self) {

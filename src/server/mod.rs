@@ -20,6 +20,7 @@
 //! - `assignments`: reports to the controller which directory contains each replica.
 //! - `preflight`: compares options and directories before anything is written.
 //! - `membership`: decides whether the node is alone or a member of a cluster.
+//! - `cluster_levels`: asks the controllers whether this release supports their cluster.
 //! - `dirs`: opens the data directories at the start.
 //! - `unsupported`: warnings about requested features that this release does not support.
 //! - `security_hints`: warnings about options that seem to protect a node, but do not.
@@ -29,7 +30,8 @@ mod assignments;
 mod authentication;
 mod authorization;
 mod broker;
-pub(crate) mod controller;
+pub(crate) mod cluster_levels;
+mod controller;
 mod credentials;
 mod declared;
 mod dirs;

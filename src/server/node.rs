@@ -7,6 +7,7 @@ use tracing::{error, info, warn};
 
 use super::authentication::NodeSasl;
 use super::broker::Broker;
+use super::cluster_levels;
 use super::credentials::{self, UsersOnDisk};
 use super::declared::Declarations;
 use super::event_log;
@@ -92,14 +93,18 @@ impl Node {
         let users_on_disk = users_on_disk(&config, &plan, &sasl, &first_records)?;
         let broker_listeners = BoundListeners::bind(&config, ListenerKind::Broker).await?;
         let controller_listeners = BoundListeners::bind(&config, ListenerKind::Controller).await?;
-        // Opening removes the mark of a clean shutdown, so it follows all that a wrong option fails.
+        let options = Arc::new(Options::new(config));
+        let config = options.startup_config();
+        let listener = settings::controller_listener(config);
+        let connector = settings::connector(&options, &tls, &sasl, listener);
+        Box::pin(cluster_levels::check(config, &plan, connector)).await?;
+        // Opening is the first write, so it follows all that a wrong option or a level fails.
         let opened = dirs::open_directories(&plan)?;
         let workers = WorkerPool::start("connections").map_err(Fault::Threads)?;
         let (roles, tasks, listener_tasks) = (config.roles, Tasks::new(), Tasks::new());
         tls.watch_files(&tasks);
         sasl.start(&tasks);
 
-        let options = Arc::new(Options::new(config));
         view.options.set(options.clone());
         let endpoints = controller_listeners.advertised.clone();
         let settings = settings::quorum_settings(&options, &tls, &sasl, &opened, &plan)

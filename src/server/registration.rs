@@ -17,7 +17,7 @@ use crate::client::{ControllerChannel, ControllerRoute};
 use crate::log::dirs::LogDirs;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::record::Endpoint;
-use crate::metadata::support::SUPPORTED_FEATURES;
+use crate::metadata::support::{SUPPORTED_FEATURES, check_levels};
 use crate::os::clock;
 use crate::os::node_denial::NodeDenialLog;
 use crate::protocol::error::ErrorCode;
@@ -223,6 +223,9 @@ fn explain(node: &NodeParts, code: ErrorCode) -> Failure {
         )),
         ErrorCode::UnsupportedVersion => {
             let image = node.quorum.image().borrow().image.clone();
+            if let Err(cause) = check_levels(image.features.enabled_levels()) {
+                return Failure::Final(format!("{cause} ({name})"));
+            }
             let used = image
                 .features
                 .enabled_levels()

@@ -17,6 +17,7 @@ use super::log_copy::{FetchInterruption, FetchSource, LogCopy};
 use crate::base::{LeaderEpoch, NodeId, Uuid};
 use crate::client::{ClientError, Connection, HostAndPort};
 use crate::metadata::names::CLUSTER_METADATA_TOPIC;
+use crate::metadata::support::check_levels;
 use crate::os::clock;
 use crate::os::node_denial::NodeDenialLog;
 use crate::protocol::error::ErrorCode;
@@ -188,6 +189,11 @@ impl<C: LogCopy> Observer<C> {
             let advertised = self.address_of(leader, &response.node_endpoints);
             if let Err(refused) = check_code(partition.error_code) {
                 return Err(advertised.map_or(refused, FetchInterruption::Redirected));
+            }
+            if !self.has_fetched {
+                // Only the leader is sure to have the current levels.
+                check_levels(connection.finalized_levels())
+                    .map_err(|cause| Fault::unsupported_cluster(address, cause))?;
             }
             let leadership = LeaderAndEpoch {
                 leader: Some(leader),

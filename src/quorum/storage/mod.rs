@@ -12,6 +12,7 @@
 //! - `state_files`: `quorum-state` and `quorum-anchor`
 //! - `members`: the voters and learners
 //! - `voter_history`: the voters and the kraft.version at each point of the log
+//! - `stored_levels`: checks the levels of features in a log that is not open
 //! - `stored_voters`: reads the voters of a log that is not open
 //! - `voter_state`: whether this voter is catching up, and what is committed
 //! - `eligibility`: whom a voter may elect after it has lost records
@@ -30,6 +31,7 @@ pub(super) mod scan;
 pub(super) mod segment;
 pub(super) mod snapshot;
 pub(super) mod state_files;
+pub(super) mod stored_levels;
 pub(super) mod stored_voters;
 pub(super) mod voter_history;
 pub(super) mod voter_state;

@@ -8,9 +8,12 @@
 //! the same unacknowledged append. etcd's write-ahead log detects torn entries in the same way.
 
 use std::io;
+use std::path::Path;
 
-use crate::os::disk::File;
+use super::segment::{file_name, offset_in_file_name};
+use crate::os::disk::{Disk, File, OpenMode};
 use crate::protocol::records::batch::{BadBatch, Batch};
+use crate::quorum::fault::{Fault, IoContext};
 
 /// The sector size: the number of bytes that a disk writes atomically.
 const SECTOR: u64 = 512;
@@ -46,6 +49,27 @@ pub(crate) fn for_each_valid_batch(
         position += batch.bytes().len() as u64;
     }
     Ok(position)
+}
+
+/// Calls `on_batch` for each valid batch in the segment that contains `offset` and in all later
+/// ones. The log in `dir` need not be open, and is not changed.
+pub(crate) fn for_each_stored_batch(
+    disk: Disk,
+    dir: &Path,
+    offset: i64,
+    mut on_batch: impl FnMut(&Batch<'_>),
+) -> Result<(), Fault> {
+    let files = disk.list(dir).context("list", dir)?;
+    let starts = files.iter().map(|it| offset_in_file_name(&it.name, "log"));
+    let starts: Vec<i64> = starts.flatten().collect();
+    let covered = starts.partition_point(|start| *start <= offset);
+    for &offset in starts.iter().skip(covered.saturating_sub(1)) {
+        let path = dir.join(file_name(offset, "log"));
+        let file = disk.open(&path, OpenMode::Read).context("open", &path)?;
+        let first = ExpectedBatch { offset, epoch: 0 };
+        for_each_valid_batch(&file, first, &mut on_batch).context("read", &path)?;
+    }
+    Ok(())
 }
 
 /// Returns the position of the first valid batch from `position` on that may belong to the log.

@@ -17,12 +17,13 @@ use crate::metadata::version::MetadataVersion;
 use crate::os::clock;
 use crate::os::disk::{Disk, OpenMode, with_suffix};
 use crate::os::node_threads;
+use crate::protocol::codec::Malformed;
 use crate::protocol::records::batch::{Batch, Batches};
 use crate::protocol::records::control::{ControlRecord, Voter};
 use crate::protocol::records::record::Records;
 use crate::quorum::fault::{Fault, IoContext};
 
-const BOOTSTRAP: &str = "bootstrap.checkpoint";
+pub(super) const BOOTSTRAP: &str = "bootstrap.checkpoint";
 const SUFFIX: &str = ".checkpoint";
 const TEMPORARY_SUFFIX: &str = ".part";
 const DELETED_SUFFIX: &str = ".deleted";
@@ -326,8 +327,11 @@ fn read_metadata_batch(batch: &Batch<'_>, output: &mut Vec<Record>) -> Result<()
     let records = Records::decompress(batch, INFLATE_MAX).map_err(|_| "a batch is malformed")?;
     for record in records.iter() {
         let value = record.ok().and_then(|record| record.value);
-        let record = value.and_then(|value| Record::decode(value).ok());
-        output.push(record.ok_or("a record cannot be read")?);
+        output.push(match value.map(Record::decode) {
+            Some(Ok(record)) => record,
+            Some(Err(Malformed::Unknown)) => return Err("a record is of a newer release of Kafka"),
+            Some(Err(_)) | None => return Err("a record cannot be read"),
+        });
     }
     Ok(())
 }

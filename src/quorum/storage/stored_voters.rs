@@ -7,17 +7,16 @@ use std::path::Path;
 use super::control;
 use super::members::Members;
 use super::open::PARTITION_DIR;
-use super::scan::{self, ExpectedBatch};
-use super::segment::{file_name, offset_in_file_name};
+use super::scan;
 use super::snapshot;
 use super::state_files::QuorumState;
 use super::voter_state::VoterFile;
 use crate::base::NodeId;
 use crate::metadata::record::Record;
-use crate::os::disk::{Disk, OpenMode};
+use crate::os::disk::Disk;
 use crate::protocol::records::batch::Batch;
 use crate::protocol::records::control::ControlRecord;
-use crate::quorum::fault::{Fault, IoContext};
+use crate::quorum::fault::Fault;
 
 /// The ids of voters.
 pub(crate) type VoterIds = BTreeSet<NodeId>;
@@ -122,17 +121,8 @@ impl LogSummary {
                 }
             }
         }
-        let files = disk.list(dir).context("list", dir)?;
-        let offsets = files.iter().map(|it| offset_in_file_name(&it.name, "log"));
-        let offsets: Vec<i64> = offsets.flatten().collect();
-        let covered = offsets.partition_point(|offset| *offset <= summary.snapshot_end);
-        for &offset in offsets.iter().skip(covered.saturating_sub(1)) {
-            let path = dir.join(file_name(offset, "log"));
-            let file = disk.open(&path, OpenMode::Read).context("open", &path)?;
-            let first = ExpectedBatch { offset, epoch: 0 };
-            scan::for_each_valid_batch(&file, first, |batch| summary.add(batch))
-                .context("read", &path)?;
-        }
+        let from = summary.snapshot_end;
+        scan::for_each_stored_batch(disk, dir, from, |batch| summary.add(batch))?;
         Ok(summary)
     }
 
@@ -162,6 +152,7 @@ mod tests {
     use super::*;
     use crate::os::disk::TempDir;
     use crate::quorum::storage::members::static_members;
+    use crate::quorum::storage::segment::file_name;
     use crate::quorum::storage::state_files::{ElectionState, QuorumStateFormat};
 
     fn ids(ids: &[i32]) -> VoterIds {
