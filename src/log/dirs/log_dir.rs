@@ -141,8 +141,8 @@ struct CleanShutdown {
 }
 
 impl LogDir {
-    /// Opens a log directory: creates it if it is missing, locks it, checks or writes its identity,
-    /// and removes the clean shutdown file.
+    /// Opens a log directory: creates it if it is missing, locks it, and checks or writes its
+    /// identity.
     pub(crate) fn open(
         cache: &Arc<FileCache>,
         path: &Path,
@@ -152,7 +152,7 @@ impl LogDir {
         disk.create_dir_all(path).with_path(path)?;
         let lock = lock(disk, path)?;
         let id = verify_meta_properties(disk, path, identity)?;
-        let clean_broker_epoch = take_clean_shutdown(disk, path)?;
+        let clean_broker_epoch = read_clean_shutdown(disk, path)?;
         let previous = PreviousCheckpoints::read(disk, path)?;
         let cleaned_to = offsets_or_none(disk, &path.join(CLEANER_OFFSETS))?;
         Ok(Self {
@@ -186,6 +186,17 @@ impl LogDir {
     /// The broker epoch of the process that closed it in order, if one did.
     pub(crate) fn clean_broker_epoch(&self) -> Option<i64> {
         self.clean_broker_epoch
+    }
+
+    /// Removes the clean shutdown file, which must precede the first write to a log. A broker that
+    /// its controller refuses before that needs no recovery at its next start.
+    pub(super) fn remove_clean_shutdown(&self) -> Result<(), Fault> {
+        if self.clean_broker_epoch.is_none() {
+            return Ok(());
+        }
+        let path = self.path.join(CLEAN_SHUTDOWN);
+        ignore_missing(self.cache.disk().remove_file(&path)).with_path(&path)?;
+        self.sync()
     }
 
     /// The high watermark of a partition in the checkpoint of the previous process.
@@ -754,8 +765,8 @@ fn offsets_or_none(disk: Disk, path: &Path) -> Result<HashMap<TopicPartition, i6
     }
 }
 
-/// Reads and removes the clean shutdown file, so that a crash during the start is detected.
-fn take_clean_shutdown(disk: Disk, dir: &Path) -> Result<Option<i64>, Fault> {
+/// Reads the broker epoch in the clean shutdown file, if the file exists.
+fn read_clean_shutdown(disk: Disk, dir: &Path) -> Result<Option<i64>, Fault> {
     let path = dir.join(CLEAN_SHUTDOWN);
     if !disk.exists(&path) {
         return Ok(None);
@@ -763,7 +774,5 @@ fn take_clean_shutdown(disk: Disk, dir: &Path) -> Result<Option<i64>, Fault> {
     let text = disk.read(&path).with_path(&path)?;
     // Before KIP-966 the file was empty.
     let epoch = serde_json::from_slice::<CleanShutdown>(&text).map_or(-1, |note| note.broker_epoch);
-    disk.remove_file(&path).with_path(&path)?;
-    disk.sync_dir(dir).with_path(dir)?;
     Ok(Some(epoch))
 }

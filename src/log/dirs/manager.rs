@@ -188,7 +188,8 @@ impl LogDirs {
     pub(crate) fn load(&self, options: &LoadOptions<'_>) -> LoadResult {
         let (mut loaded, mut found) = (LoadResult::default(), Vec::new());
         for dir in self.dirs() {
-            let dirs = match dir.partition_dirs() {
+            let unmarked = dir.remove_clean_shutdown();
+            let dirs = match unmarked.and_then(|()| dir.partition_dirs()) {
                 Ok(dirs) => dirs,
                 Err(fault) => {
                     loaded.failed.push(self.take_dir_offline(&dir, fault));
@@ -802,6 +803,16 @@ mod tests {
         create(&dirs, &unused).unwrap();
         assert!(dirs.delete(&unused).unwrap().is_none());
         assert!(dirs.log(&unused).is_none());
+    }
+
+    #[test]
+    fn a_shutdown_stays_clean_until_the_logs_are_loaded() {
+        let dir = TempDir::new();
+        assert!(open(dir.path()).0.close(7).is_empty());
+        drop(open_log_dirs(&[dir.path().to_owned()]));
+        let epoch = || open(dir.path()).0.dirs()[0].clean_broker_epoch();
+        assert_eq!(epoch(), Some(7));
+        assert_eq!(epoch(), None);
     }
 
     #[test]
