@@ -139,6 +139,8 @@ pub(super) struct MetadataLoader {
     position: ImagePosition,
     publisher: Arc<ImagePublisher>,
     needs_snapshot: bool,
+    /// The records of the snapshot at offset 0, until the first record of the log is replayed.
+    bootstrap_records: Vec<Record>,
 }
 
 /// The position of the metadata image in the log.
@@ -157,17 +159,24 @@ impl MetadataLoader {
             position: ImagePosition::default(),
             publisher,
             needs_snapshot: false,
+            bootstrap_records: Vec::new(),
         }
     }
 
-    /// Replaces the image with that of a snapshot and publishes it.
+    /// Replaces the image with that of a snapshot and publishes it. The records of a snapshot at
+    /// offset 0 are not committed: the first active controller appends them to the log (KIP-1170).
     pub(super) fn load_snapshot(
         &mut self,
         id: SnapshotId,
         content: &SnapshotContent,
     ) -> Result<(), Fault> {
         let mut image = MetadataImage::default();
-        for (offset, record) in content.records.iter().enumerate() {
+        let (committed, bootstrap) = match id.end_offset {
+            0 => (&[][..], content.records.clone()),
+            _ => (&content.records[..], Vec::new()),
+        };
+        self.bootstrap_records = bootstrap;
+        for (offset, record) in committed.iter().enumerate() {
             let replayed = image.replay(record);
             replayed.map_err(|source| Fault::Record {
                 offset: i64::try_from(offset).unwrap_or(i64::MAX),
@@ -247,8 +256,24 @@ impl MetadataLoader {
         {
             self.needs_snapshot |= it.feature_level < DEAD_LETTERS_LEVEL;
         }
-        let replayed = self.image.replay_and_track(&record, changes);
+        let omitted = self.take_omitted_bootstrap_records(&record);
+        let mut records = omitted.iter().chain([&record]);
+        let replayed = records.try_for_each(|it| self.image.replay_and_track(it, changes));
         replayed.map_err(|contradiction| unreadable(contradiction.into()))
+    }
+
+    /// Returns the bootstrap records if the log begins with `next` instead of them. Such a log is of
+    /// a release that took them for committed, and Kafka can read it only after a snapshot.
+    fn take_omitted_bootstrap_records(&mut self, next: &Record) -> Vec<Record> {
+        if matches!(next, Record::NoOp(_)) {
+            return Vec::new();
+        }
+        let records = std::mem::take(&mut self.bootstrap_records);
+        if matches!(next, Record::BeginTransaction(_)) || next.metadata_version().is_some() {
+            return Vec::new();
+        }
+        self.needs_snapshot |= !records.is_empty();
+        records
     }
 
     /// The fault for a record of a newer release, which names the level if that is the cause.
@@ -295,8 +320,10 @@ impl MetadataLoader {
 mod tests {
     use super::*;
     use crate::base::{TopicId, Uuid};
+    use crate::metadata::bootstrap::{bootstrap_records, feature_records};
     use crate::metadata::image::configs::Resource;
     use crate::metadata::record::{ConfigRecord, NoOpRecord, RemoveTopicRecord, TopicRecord};
+    use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
 
     /// Applies each record as if a batch with it were committed.
     fn apply_records<const N: usize>(loader: &mut MetadataLoader, records: [Record; N]) {
@@ -329,6 +356,47 @@ mod tests {
         let publisher = ImagePublisher::new();
         let updates = publisher.updates();
         (MetadataLoader::new(publisher), updates)
+    }
+
+    fn replay(loader: &mut MetadataLoader, records: &[Record]) {
+        for record in records {
+            let (value, changes) = (record.encode(MetadataVersion::NEWEST), &mut Changes::default());
+            loader.replay_record(&value, 0, changes).unwrap();
+        }
+    }
+
+    /// A loader on a directory that Kafka 4.4 has formatted.
+    fn formatted_loader() -> MetadataLoader {
+        let mut loader = MetadataLoader::new(ImagePublisher::new());
+        let content = SnapshotContent {
+            records: feature_records(&MetadataVersion::NEWEST.default_levels()),
+            ..SnapshotContent::default()
+        };
+        let id = SnapshotId::default();
+        loader.load_snapshot(id, &content).unwrap();
+        loader
+    }
+
+    #[test]
+    fn the_records_of_the_first_snapshot_count_only_through_the_log() {
+        let mut loader = formatted_loader();
+        replay(&mut loader, &[NoOpRecord::default().into()]);
+        assert_eq!(loader.image, MetadataImage::default());
+        // The first leader was formatted with other levels.
+        let first = bootstrap_records(feature_records(&[(METADATA_VERSION, 27)]), 1);
+        replay(&mut loader, &first);
+        replay(&mut loader, &[topic_record("t", 1)]);
+        let levels = loader.image.features.enabled_levels();
+        assert_eq!(Vec::from_iter(levels), [(METADATA_VERSION, 27)]);
+        assert!(!loader.needs_snapshot());
+    }
+
+    #[test]
+    fn a_log_without_bootstrap_records_continues_the_first_snapshot() {
+        let mut loader = formatted_loader();
+        replay(&mut loader, &[topic_record("t", 1)]);
+        assert_eq!(loader.image.features.feature_level(METADATA_VERSION), 33);
+        assert!(loader.needs_snapshot());
     }
 
     #[tokio::test]
@@ -376,7 +444,8 @@ mod tests {
             records: vec![topic_record("a", 4), topic_record("b", 2)],
             ..SnapshotContent::default()
         };
-        let id = SnapshotId::default();
+        let (end_offset, epoch) = (5, 1);
+        let id = SnapshotId { end_offset, epoch };
         loader.load_snapshot(id, &content).unwrap();
         let update = updates.next().await.unwrap();
         let removed = update.changes.removed_topics.into_keys();

@@ -18,7 +18,8 @@ use crate::os::disk::{Disk, with_suffix};
 use crate::quorum::fault::{Fault, IoContext};
 use crate::quorum::settings::Settings;
 
-pub(crate) const PARTITION_DIR: &str = "__cluster_metadata-0";
+pub(crate) use super::snapshot::PARTITION_DIR;
+
 const PARTITION_METADATA: &str = "partition.metadata";
 /// The content of `partition.metadata`; the topic id is the same in every cluster.
 const PARTITION_METADATA_TEXT: &str = "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ";
@@ -215,7 +216,7 @@ fn choose_log_start(
 }
 
 /// Returns the log start after a snapshot. A snapshot with end offset 0, written by `kafka-storage
-/// format`, contains only the voters and replaces no batches.
+/// format`, replaces no batches.
 fn log_start_after_snapshot(id: SnapshotId) -> LogStart {
     if id.end_offset == 0 {
         LogStart::ZERO

@@ -23,6 +23,8 @@ use crate::protocol::records::control::{ControlRecord, Voter};
 use crate::protocol::records::record::Records;
 use crate::quorum::fault::{Fault, IoContext};
 
+/// The directory of the metadata log in a data directory.
+pub(crate) const PARTITION_DIR: &str = "__cluster_metadata-0";
 pub(super) const BOOTSTRAP: &str = "bootstrap.checkpoint";
 const SUFFIX: &str = ".checkpoint";
 const TEMPORARY_SUFFIX: &str = ".part";
@@ -252,9 +254,17 @@ pub(crate) fn read(disk: Disk, dir: &Path, id: SnapshotId) -> Result<SnapshotCon
 }
 
 /// Reads the bootstrap records (features and SCRAM credentials) that `kafka-storage format` wrote,
-/// if any (org.apache.kafka.metadata.bootstrap.BootstrapDirectory).
+/// if any. From Kafka 4.4 on they are in the snapshot at offset 0 (KIP-1170).
 pub(crate) fn read_bootstrap_records(disk: Disk, dir: &Path) -> Result<Option<Vec<Record>>, Fault> {
-    let path = dir.join(BOOTSTRAP);
+    let first_snapshot = SnapshotId::default().file_name();
+    match read_records(disk, dir.join(PARTITION_DIR).join(first_snapshot))? {
+        Some(records) if !records.is_empty() => Ok(Some(records)),
+        Some(_) | None => read_records(disk, dir.join(BOOTSTRAP)),
+    }
+}
+
+/// Reads the metadata records of a snapshot; `None` if the file does not exist.
+fn read_records(disk: Disk, path: PathBuf) -> Result<Option<Vec<Record>>, Fault> {
     let bytes = match disk.read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         bytes => bytes.context("read", &path)?,
@@ -404,6 +414,12 @@ mod tests {
         assert_eq!(content.kraft_version, 1);
         let voters: Vec<i32> = content.members.unwrap().voter_ids().collect();
         assert_eq!(voters, [3]);
+        let read_records = || read_bootstrap_records(Disk, dir.path()).unwrap();
+        assert_eq!(read_records().unwrap(), records);
+
+        let (header, newer) = (snapshot_header(0, false), [NoOpRecord::default().into()]);
+        write(Disk, &log, SnapshotId::default(), &header, &newer, 1).unwrap();
+        assert_eq!(read_records().unwrap(), newer);
     }
 
     #[test]
