@@ -256,8 +256,12 @@ fn check_metadata_version(current: i16, update: &FeatureUpdate) -> Result<(), St
              information."
         }
     };
-    Err(match MetadataVersion(current) < MetadataVersion::KAFKA_4_2 {
-        true => format!("Invalid metadata.version {level}. {why}"),
-        false => format!("Unsupported metadata.version downgrade from {current} to {level}. {why}"),
-    })
+    Err(
+        match MetadataVersion(current) < MetadataVersion::KAFKA_4_2 {
+            true => format!("Invalid metadata.version {level}. {why}"),
+            false => {
+                format!("Unsupported metadata.version downgrade from {current} to {level}. {why}")
+            }
+        },
+    )
 }

@@ -5,8 +5,8 @@ use std::fmt;
 
 use super::image::brokers::SupportedLevels;
 use super::image::features::{
-    ELIGIBLE_LEADER_REPLICAS_VERSION, GROUP_VERSION, KRAFT_VERSION, SHARE_VERSION, STREAMS_VERSION,
-    TRANSACTION_VERSION,
+    DEAD_LETTERS_LEVEL, ELIGIBLE_LEADER_REPLICAS_VERSION, GROUP_VERSION, KRAFT_VERSION,
+    SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION,
 };
 use super::record::{Record, RecordType};
 use super::version::{METADATA_VERSION, MetadataVersion};
@@ -113,6 +113,16 @@ impl LevelScan {
 pub(crate) fn supported_levels(feature: &str) -> SupportedLevels {
     let known = SUPPORTED_FEATURES.iter().find(|(name, _)| *name == feature);
     known.map_or(DISABLED, |(_, levels)| *levels)
+}
+
+/// Whether Kafka 4.1 lacks this level of a feature.
+pub(crate) fn is_newer_than_kafka_4_1(feature: &str, level: i16) -> bool {
+    match feature {
+        METADATA_VERSION => level >= MetadataVersion::KAFKA_4_2.0,
+        SHARE_VERSION => level >= DEAD_LETTERS_LEVEL,
+        STREAMS_VERSION => level > 0,
+        _ => level > supported_levels(feature).max,
+    }
 }
 
 const fn up_to(max: i16) -> SupportedLevels {

@@ -12,9 +12,8 @@ use tokio::sync::watch;
 
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::changes::Changes;
-use crate::metadata::image::features::{DEAD_LETTERS_LEVEL, SHARE_VERSION};
 use crate::metadata::record::{Record, RecordType};
-use crate::metadata::support::{Unsupported, check_levels};
+use crate::metadata::support::{Unsupported, check_levels, is_newer_than_kafka_4_1};
 use crate::os::clock;
 use crate::protocol::records::batch::Batch;
 use crate::protocol::records::record::{BadRecord, Records};
@@ -251,10 +250,10 @@ impl MetadataLoader {
             self.publisher.counts.lock().count_change(&record);
         }
         if let Record::FeatureLevel(it) = &record
-            && it.name == SHARE_VERSION
-            && self.image.features.feature_level(SHARE_VERSION) >= DEAD_LETTERS_LEVEL
+            && let before = self.image.features.feature_level(&it.name)
+            && is_newer_than_kafka_4_1(&it.name, before)
         {
-            self.needs_snapshot |= it.feature_level < DEAD_LETTERS_LEVEL;
+            self.needs_snapshot |= it.feature_level < before;
         }
         let omitted = self.take_omitted_bootstrap_records(&record);
         let mut records = omitted.iter().chain([&record]);
@@ -302,8 +301,8 @@ impl MetadataLoader {
         self.image
     }
 
-    /// Whether the log since the last snapshot has left a level that Kafka 4.1 lacks. That release
-    /// refuses the record of such a level whatever follows it, but starts from the newest snapshot.
+    /// Whether the log since the last snapshot has left a level that Kafka 4.1 lacks. An older
+    /// release refuses the record of such a level whatever follows it, but starts from the newest snapshot.
     pub(super) fn needs_snapshot(&self) -> bool {
         self.needs_snapshot
     }
@@ -322,7 +321,9 @@ mod tests {
     use crate::base::{TopicId, Uuid};
     use crate::metadata::bootstrap::{bootstrap_records, feature_records};
     use crate::metadata::image::configs::Resource;
-    use crate::metadata::record::{ConfigRecord, NoOpRecord, RemoveTopicRecord, TopicRecord};
+    use crate::metadata::record::{
+        ConfigRecord, FeatureLevelRecord, NoOpRecord, RemoveTopicRecord, TopicRecord,
+    };
     use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
 
     /// Applies each record as if a batch with it were committed.
@@ -360,7 +361,10 @@ mod tests {
 
     fn replay(loader: &mut MetadataLoader, records: &[Record]) {
         for record in records {
-            let (value, changes) = (record.encode(MetadataVersion::NEWEST), &mut Changes::default());
+            let (value, changes) = (
+                record.encode(MetadataVersion::NEWEST),
+                &mut Changes::default(),
+            );
             loader.replay_record(&value, 0, changes).unwrap();
         }
     }
@@ -397,6 +401,30 @@ mod tests {
         replay(&mut loader, &[topic_record("t", 1)]);
         assert_eq!(loader.image.features.feature_level(METADATA_VERSION), 33);
         assert!(loader.needs_snapshot());
+    }
+
+    #[test]
+    fn a_downgrade_from_a_level_that_kafka_4_1_lacks_needs_a_snapshot() {
+        for (name, from, to, is_needed) in [
+            (METADATA_VERSION, 29, 27, true),
+            (METADATA_VERSION, 31, 30, true),
+            (METADATA_VERSION, 29, 30, false),
+            (METADATA_VERSION, 27, 26, false),
+            ("streams.version", 1, 0, true),
+            ("share.version", 2, 1, true),
+            ("share.version", 1, 0, false),
+        ] {
+            let mut loader = MetadataLoader::new(ImagePublisher::new());
+            let records = [from, to].map(|feature_level| {
+                let name = name.to_owned();
+                Record::from(FeatureLevelRecord {
+                    name,
+                    feature_level,
+                })
+            });
+            replay(&mut loader, &records);
+            assert_eq!(loader.needs_snapshot(), is_needed, "{name} {from} {to}");
+        }
     }
 
     #[tokio::test]

@@ -270,7 +270,11 @@ impl Node {
 
 /// The first records of a new cluster: those of `format`, or the defaults with the users of variables.
 /// A cluster of `barnabas dev` has all features, since it never returns to Kafka 4.1.
-fn first_records(config: &BrokerConfig, plan: &StartPlan, is_dev: bool) -> Result<Vec<Record>, Fault> {
+fn first_records(
+    config: &BrokerConfig,
+    plan: &StartPlan,
+    is_dev: bool,
+) -> Result<Vec<Record>, Fault> {
     if let Some(formatted) = &plan.bootstrap_records {
         return Ok(formatted.clone());
     }
