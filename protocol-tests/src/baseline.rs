@@ -31,12 +31,17 @@ const REPLACED: &[(&str, &str)] = &[
 
 /// The options of groups that Kafka 4.1 lacks.
 const NEWER_OPTIONS: &[&str] = &[
+    "consumer.assignment.interval.ms",
     "errors.deadletterqueue.copy.record.enable",
     "errors.deadletterqueue.topic.name",
     "share.assignment.interval.ms",
     "share.delivery.count.limit",
     "share.partition.max.record.locks",
     "share.renew.acknowledge.enable",
+    "streams.assignment.interval.ms",
+    "streams.assignor.name",
+    "streams.initial.rebalance.delay.ms",
+    "streams.rack.aware.assignment.tags",
 ];
 
 /// Translates the output of a step with Barnabas into that with Kafka 4.1.

@@ -107,6 +107,9 @@ pub(super) fn load_completed_config(
         warn!("{remark}");
     }
     warn_of_unknown_options(&warnings.unknown, &settings);
+    for name in &warnings.with_repetitions {
+        warn!("{name} has a repeated item, which counts once");
+    }
     for (reason, names) in &warnings.without_effect {
         info!(
             "options without effect, because {reason}: {}",

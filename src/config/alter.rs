@@ -9,11 +9,12 @@ use super::client_metrics::{self, CLIENT_METRICS_KEYS, ClientMetricsConfig};
 use super::describe::{self, ConfigLayers};
 use super::error::ConfigError;
 use super::group::GROUP_KEYS;
+use super::group_limits;
 use super::key::{self, ConfigKey, UpdateMode};
 use super::properties;
 use super::quota::DYNAMIC_ONLY_KEYS;
 use super::raw_options::RawOptions;
-use super::share;
+use super::release::Release;
 use super::topic::{self, TOPIC_KEYS};
 use super::value::{self, ConfigType, OptionType};
 
@@ -227,13 +228,14 @@ pub(crate) fn check_topic(
 pub(crate) fn check_group(
     new_values: &OptionValues,
     broker: &BrokerConfig,
+    release: Release,
 ) -> Result<(), ConfigError> {
     refuse_unknown_names(GROUP_KEYS, new_values, |name| {
         ConfigError::invalid_config(format!("Unknown group config name: {name}"))
     })?;
     let group = broker.group_config(new_values)?;
-    share::check_bounds(new_values, broker)?;
-    group.check_bounds(broker)
+    group_limits::check(new_values, broker, release)?;
+    group.check_consistency(new_values)
 }
 
 /// Checks the new options of a client metrics subscription.
@@ -493,4 +495,5 @@ const THREAD_OPTIONS: &[&str] = &[
     "remote.log.reader.threads",
     "remote.log.manager.copier.thread.pool.size",
     "remote.log.manager.expiration.thread.pool.size",
+    "remote.log.manager.follower.thread.pool.size",
 ];

@@ -4,6 +4,7 @@
 use super::alter::{self, BrokerTarget, ConfigChange, ConfigOp, ResourceKind};
 use super::client_metrics::is_plausible_pattern;
 use super::describe_test::{changed_layers, changed_topic_options, values};
+use super::release::Release;
 use super::{ConfigError, ErrorKind, OptionValues};
 
 const RECORDED: &str = include_str!("testdata/kafka-4.1.2-alterations.tsv");
@@ -87,7 +88,7 @@ fn check(kind: &str, before: &OptionValues, after: &OptionValues) -> Result<(), 
         "cluster" => {
             alter::check_broker(BrokerTarget::Cluster, after, &layers, &config).map(|_| ())
         }
-        "group" => alter::check_group(after, &config),
+        "group" => alter::check_group(after, &config, Release::V4_1),
         _ => alter::check_client_metrics(after, &is_plausible_pattern).map(|_| ()),
     }
 }

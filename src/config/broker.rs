@@ -13,7 +13,7 @@ use super::raw_options::RawOptions;
 use super::roles::{Roles, Voter};
 use super::topic::TopicConfig;
 use super::value::parse_list;
-use super::{OptionValues, bitnami_users, properties};
+use super::{OptionValues, bitnami_users, lists, properties};
 
 /// The options of a file about which the node logs a message.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -22,6 +22,8 @@ pub(crate) struct Warnings {
     pub(crate) unknown: Vec<String>,
     /// Accepted options that have no effect, grouped by the reason.
     pub(crate) without_effect: BTreeMap<&'static str, Vec<String>>,
+    /// Lists in which an item is repeated, and counts once.
+    pub(crate) with_repetitions: Vec<String>,
 }
 
 impl BrokerConfig {
@@ -39,7 +41,11 @@ impl BrokerConfig {
 
     /// Parses options that already include the defaults of a node.
     pub(crate) fn from_values(given: OptionValues) -> Result<Self, ConfigError> {
-        let mut config = Self::read(&|name| given.get(name).map(|text| text.as_str().into()))?;
+        let mut config = Self::read(&|name| {
+            let text = given.get(name)?;
+            let distinct = lists::without_repetitions(key::find(BROKER_KEYS, name)?, text);
+            Some(distinct.map_or_else(|| text.as_str().into(), Cow::Owned))
+        })?;
         config.given = RawOptions(given);
         config.roles = parse_roles(&config.process_roles)?;
         config.voters = parse_voters(&config.controller_quorum_voters)?;
@@ -246,12 +252,7 @@ fn parse_roles(names: &[String]) -> Result<Roles, ConfigError> {
                 )));
             }
         };
-        if std::mem::replace(role, true) {
-            return Err(ConfigError::invalid_config(format!(
-                "Duplicate role names found in `process.roles`: ArrayBuffer({})",
-                names.join(", ")
-            )));
-        }
+        *role = true;
     }
     if roles == Roles::default() {
         return Err(ConfigError::invalid_config(
@@ -339,6 +340,9 @@ fn find_warnings(given: &OptionValues) -> Warnings {
                 if key.default_text() == Some(text) || properties::is_image_default(name, text) => {
             }
             Some(key) => {
+                if lists::without_repetitions(key, text).is_some() {
+                    warnings.with_repetitions.push(name.clone());
+                }
                 if let Some(reason) = key.without_effect() {
                     let names = warnings.without_effect.entry(reason).or_default();
                     names.push(name.clone());
@@ -377,7 +381,6 @@ pub(super) fn is_known_outside_table(name: &str) -> bool {
         "cluster.id",
         "super.users",
         "allow.everyone.if.no.acl.found",
-        "config.providers",
         "sasl.oauthbearer.header.urlencode",
     ];
     let is_of_bitnami = bitnami_users::OPTIONS.contains(&name.trim_end_matches(".file"));

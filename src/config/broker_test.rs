@@ -30,6 +30,12 @@ const EXPECTED_DIFFERENCES: &[(&str, &str)] = &[
         "OK",
     ),
     ("B|log.cleaner.threads~0", "OK"),
+    // Since Kafka 4.2 a repeated item of a list counts once.
+    (
+        "process.roles~broker,broker|node.id~1|controller.quorum.voters~2@h:1|\
+         controller.listener.names~C|listeners~PLAINTEXT://:9092",
+        "OK",
+    ),
     // Clients get the address that they connected to.
     ("B|listeners~PLAINTEXT://0.0.0.0:9092", "OK"),
     (

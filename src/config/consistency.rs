@@ -4,6 +4,7 @@
 use super::broker::split_host_and_port;
 use super::broker_keys::BrokerConfig;
 use super::error::ConfigError;
+use super::group::STREAMS_ASSIGNOR;
 use super::listener_options::parse_listener_names;
 use super::listeners::{Endpoint, SecurityProtocol};
 use super::roles::Roles;
@@ -266,6 +267,7 @@ impl BrokerConfig {
             for (own, span) in [
                 (&heartbeat, "heartbeat.interval.ms"),
                 (&session, "session.timeout.ms"),
+                (&name("assignment.interval.ms"), "assignment.interval.ms"),
             ] {
                 let (least, most) = (name(&format!("min.{span}")), name(&format!("max.{span}")));
                 self.require_at_least(&most, &least)?;
@@ -283,15 +285,19 @@ impl BrokerConfig {
             "group.streams.num.standby.replicas",
             "group.streams.max.standby.replicas",
         )?;
+        self.require_at_most(
+            "group.streams.num.warmup.replicas",
+            "group.streams.max.warmup.replicas",
+        )?;
+        self.require_at_least(
+            "group.streams.task.offset.interval.ms",
+            "group.streams.min.task.offset.interval.ms",
+        )?;
         self.check_assignors()
     }
 
     fn check_share_groups(&self) -> Result<(), ConfigError> {
         let names = |rest: &str| ["min.", "", "max."].map(|it| format!("group.share.{it}{rest}"));
-        let [least, own, most] = names("assignment.interval.ms");
-        self.require_at_least(&most, &least)?;
-        self.require_at_least(&own, &least)?;
-        self.require_at_most(&own, &most)?;
         for rest in ["delivery.count.limit", "partition.max.record.locks"] {
             let [least, own, most] = names(rest);
             // Kafka 4.1 has no such maximum, and its files must stay valid.
@@ -334,7 +340,9 @@ impl BrokerConfig {
             move |name: &&String| !known.contains(&name.trim_start_matches(ASSIGNOR_PACKAGE))
         };
         let stranger = consumer.iter().find(unknown(CONSUMER_ASSIGNORS));
-        if let Some(name) = stranger.or_else(|| share.iter().find(unknown(SHARE_ASSIGNORS))) {
+        let stranger = stranger.or_else(|| share.iter().find(unknown(SHARE_ASSIGNORS)));
+        let mut streams = self.group_streams_assignors.iter();
+        if let Some(name) = stranger.or_else(|| streams.find(unknown(STREAMS_ASSIGNORS))) {
             return Err(ConfigError::invalid_config(format!(
                 "Class {name} cannot be found"
             )));
@@ -402,4 +410,8 @@ fn require(holds: bool, message: &str) -> Result<(), ConfigError> {
 /// The supported assignors, by their short names and by the names of Kafka's classes.
 const CONSUMER_ASSIGNORS: &[&str] = &["uniform", "range", "UniformAssignor", "RangeAssignor"];
 const SHARE_ASSIGNORS: &[&str] = &["simple", "SimpleAssignor"];
+const STREAMS_ASSIGNORS: &[&str] = &[
+    STREAMS_ASSIGNOR,
+    "org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor",
+];
 const ASSIGNOR_PACKAGE: &str = "org.apache.kafka.coordinator.group.assignor.";

@@ -7,12 +7,13 @@ use super::broker_keys::{BROKER_KEYS, BrokerConfig};
 use super::client_metrics::CLIENT_METRICS_KEYS;
 use super::error::ConfigError;
 use super::group::GROUP_KEYS;
-use super::key::{self, ConfigKey, convert_unit};
+use super::key::{self, ConfigKey, Flag, convert_unit};
 use super::quota::DYNAMIC_ONLY_KEYS;
 use super::raw_options::RawOptions;
+use super::release::{ChangedDefault, Release};
 use super::topic::TOPIC_KEYS;
 use super::value::ConfigType;
-use super::{OptionValues, order};
+use super::{OptionValues, lists, order};
 
 /// The source of a value, with its number in DescribeConfigs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -160,10 +161,29 @@ pub(crate) fn describe_topic(
     own: &OptionValues,
     layers: &ConfigLayers,
     config: &BrokerConfig,
+    release: Release,
 ) -> Vec<ConfigEntry> {
-    let shown = |key: &&ConfigKey| !key.is_internal() || own.contains_key(key.name);
-    let keys = TOPIC_KEYS.iter().filter(shown);
-    sorted_like_kafka(keys.map(|key| topic_entry(key, own, layers, config)))
+    let describe = |key| inheriting_entry(key, (own, ConfigSource::Topic), layers, config, release);
+    sorted_like_kafka(shown_keys(TOPIC_KEYS, own, layers, release).map(describe))
+}
+
+/// The options of a topic or group that a response contains.
+fn shown_keys(
+    table: &'static [ConfigKey],
+    own: &OptionValues,
+    layers: &ConfigLayers,
+    release: Release,
+) -> impl Iterator<Item = &'static ConfigKey> {
+    let is_set_for_broker = |name: &str| {
+        let mut layers = layers.with_sources().into_iter();
+        layers.any(|(layer, _)| layer.contains_key(name))
+    };
+    table.iter().filter(move |key| {
+        let is_inherited = || key.synonyms.iter().any(|it| is_set_for_broker(it.name));
+        !key.is_internal()
+            || own.contains_key(key.name)
+            || (key.flags.contains(&Flag::Newer) && (release >= Release::V4_4 || is_inherited()))
+    })
 }
 
 fn sorted_like_kafka(entries: impl Iterator<Item = ConfigEntry>) -> Vec<ConfigEntry> {
@@ -172,13 +192,15 @@ fn sorted_like_kafka(entries: impl Iterator<Item = ConfigEntry>) -> Vec<ConfigEn
     entries
 }
 
-fn topic_entry(
+/// An option of a topic or group, with the options of the broker as its synonyms.
+fn inheriting_entry(
     key: &'static ConfigKey,
-    own: &OptionValues,
+    (own, own_source): (&OptionValues, ConfigSource),
     layers: &ConfigLayers,
     config: &BrokerConfig,
+    release: Release,
 ) -> ConfigEntry {
-    let value = effective_value(key, own, config);
+    let value = effective_value(key, own, config, release);
     let mut synonyms = match key.synonyms.first() {
         Some(primary) => {
             let names: Vec<&str> = key.synonyms.iter().map(|synonym| synonym.name).collect();
@@ -188,25 +210,44 @@ fn topic_entry(
     };
     if own.contains_key(key.name) {
         let text = value.as_deref().unwrap_or_default();
-        let own = synonym(key.name, text, ConfigSource::Topic, key.is_sensitive());
+        let own = synonym(key.name, text, own_source, key.is_sensitive());
         synonyms.insert(0, own);
     }
     entry(key, key.name, value, false, synonyms)
 }
 
 /// The effective value of an option of a topic or group, in normalized form.
-fn effective_value(key: &ConfigKey, own: &OptionValues, config: &BrokerConfig) -> Option<String> {
+fn effective_value(
+    key: &ConfigKey,
+    own: &OptionValues,
+    config: &BrokerConfig,
+    release: Release,
+) -> Option<String> {
     let supplied = || {
-        config
-            .inherited_value(key)
-            .or_else(|| key.default_text().map(str::to_owned))
+        let is_inherited = || (key.synonyms.iter()).any(|it| config.given.contains_key(it.name));
+        match ChangedDefault::of(key.name) {
+            Some(default) if !is_inherited() => default.in_release(release).map(str::to_owned),
+            _ => (config.inherited_value(key)).or_else(|| key.default_text().map(str::to_owned)),
+        }
     };
     let text = own.get(key.name).cloned().or_else(supplied)?;
-    Some(key.parse(&text).map_or(text, |value| value.to_text()))
+    let text = key.parse(&text).map_or(text, |value| value.to_text());
+    Some(match is_distinct_list(key, release) {
+        true => lists::distinct_items(&text),
+        false => text,
+    })
+}
+
+fn is_distinct_list(key: &ConfigKey, release: Release) -> bool {
+    release >= Release::V4_2 && lists::has_distinct_items(key)
 }
 
 /// Describes the options of this broker.
-pub(crate) fn describe_node(layers: &ConfigLayers, config: &BrokerConfig) -> Vec<ConfigEntry> {
+pub(crate) fn describe_node(
+    layers: &ConfigLayers,
+    config: &BrokerConfig,
+    release: Release,
+) -> Vec<ConfigEntry> {
     let merged = layers.merged();
     let table = BROKER_KEYS
         .iter()
@@ -220,8 +261,28 @@ pub(crate) fn describe_node(layers: &ConfigLayers, config: &BrokerConfig) -> Vec
             Some(_) => config.value_text(name),
             None => merged.get(name).cloned(),
         };
-        broker_entry(name, value, layers)
+        let mut entry = broker_entry(name, value, layers);
+        adapt_to_release(&mut entry, release);
+        entry
     }))
+}
+
+/// Gives an option of a broker the type and the default that it has in a release.
+fn adapt_to_release(entry: &mut ConfigEntry, release: Release) {
+    if key::find(BROKER_KEYS, &entry.name).is_some_and(|key| is_distinct_list(key, release)) {
+        entry.kind = ConfigType::List;
+        entry.value = entry.value.as_deref().map(lists::distinct_items);
+    }
+    let Some(changed) = ChangedDefault::of(&entry.name) else {
+        return;
+    };
+    let (default, source) = (changed.in_release(release), ConfigSource::Default);
+    entry.synonyms.retain(|it| it.source != source);
+    let as_synonym = default.map(|text| synonym(&entry.name, text, source, false));
+    entry.synonyms.extend(as_synonym);
+    if entry.source == source {
+        entry.value = default.map(str::to_owned);
+    }
 }
 
 /// Describes the options that were set for all brokers.
@@ -269,9 +330,17 @@ pub(crate) fn find_definition(name: &str) -> Option<&'static ConfigKey> {
 }
 
 /// Describes the options of a group; `own` contains those set for the group.
-pub(crate) fn describe_group(own: &OptionValues, config: &BrokerConfig) -> Vec<ConfigEntry> {
+pub(crate) fn describe_group(
+    own: &OptionValues,
+    layers: &ConfigLayers,
+    config: &BrokerConfig,
+    release: Release,
+) -> Vec<ConfigEntry> {
     let describe = |key: &'static ConfigKey| {
-        let value = effective_value(key, own, config);
+        if release >= Release::V4_3 {
+            return inheriting_entry(key, (own, ConfigSource::Group), layers, config, release);
+        }
+        let value = effective_value(key, own, config, release);
         let source = match own.contains_key(key.name) {
             true => ConfigSource::Group,
             false => ConfigSource::Default,
@@ -280,8 +349,7 @@ pub(crate) fn describe_group(own: &OptionValues, config: &BrokerConfig) -> Vec<C
         let synonyms = vec![synonym(key.name, text, source, key.is_sensitive())];
         entry(key, key.name, value, false, synonyms)
     };
-    let shown = |key: &&ConfigKey| !key.is_internal() || own.contains_key(key.name);
-    sorted_like_kafka(GROUP_KEYS.iter().filter(shown).map(describe))
+    sorted_like_kafka(shown_keys(GROUP_KEYS, own, layers, release).map(describe))
 }
 
 /// Describes the options of a client metrics subscription. A missing one has the defaults.
@@ -302,6 +370,7 @@ pub(crate) fn describe_client_metrics(own: &OptionValues) -> Vec<ConfigEntry> {
 pub(crate) fn describe_created_topic(
     own: &OptionValues,
     layers: &ConfigLayers,
+    release: Release,
 ) -> Vec<ConfigEntry> {
     let describe = |key: &'static ConfigKey| {
         let (value, source) = created_value(key, own, layers);
@@ -310,8 +379,8 @@ pub(crate) fn describe_created_topic(
             ..entry(key, key.name, value, false, Vec::new())
         }
     };
-    let shown = |key: &&ConfigKey| !key.is_internal() || own.contains_key(key.name);
-    let mut entries: Vec<ConfigEntry> = TOPIC_KEYS.iter().filter(shown).map(describe).collect();
+    let keys = shown_keys(TOPIC_KEYS, own, layers, release);
+    let mut entries: Vec<ConfigEntry> = keys.map(describe).collect();
     entries.sort_by(|entry, other| entry.name.cmp(&other.name));
     entries
 }

@@ -1,10 +1,11 @@
 //! Compares descriptions of options with the responses of a node of Apache Kafka 4.1.2 that had the
-//! assert_described_like_kafka options: each entry, each synonym, and their order.
+//! same options: each entry, each synonym, and their order.
 
 use super::OptionValues;
 use super::broker_keys::BrokerConfig;
 use super::describe::{self, ConfigEntry, ConfigLayers, ConfigSynonym};
 use super::raw_options::RawOptions;
+use super::release::Release::{V4_1, V4_2};
 use super::table_test::newer_rows;
 use super::{order, properties};
 
@@ -109,8 +110,9 @@ fn recorded(title: &str) -> Vec<&'static str> {
 }
 
 fn assert_described_like_kafka(title: &str, entries: &[ConfigEntry]) {
-    // `table_test` compares the options of share groups that Kafka 4.1 lacks or has in another form.
-    let is_older = |name: &str| newer_rows().all(|row| row[1] != name);
+    // `table_test` compares the options that Kafka 4.1 lacks or has in another form.
+    let newer: Vec<&str> = newer_rows().map(|row| row[1]).collect();
+    let is_older = |name: &str| !newer.contains(&name);
     let mut kafkas = recorded(title);
     let name_of = |line: &'static str| line.split('\t').next().unwrap();
     let mut entries = entries.to_vec();
@@ -135,16 +137,16 @@ fn a_topic_is_described_as_kafka_describes_it() {
     let (layers, config) = (initial_layers(), initial_layers().to_config().unwrap());
     assert_described_like_kafka(
         "t1",
-        &describe::describe_topic(&topic_options(), &layers, &config),
+        &describe::describe_topic(&topic_options(), &layers, &config, V4_1),
     );
     let (layers, config) = (changed_layers(), changed_layers().to_config().unwrap());
     assert_described_like_kafka(
         "t1 later",
-        &describe::describe_topic(&changed_topic_options(), &layers, &config),
+        &describe::describe_topic(&changed_topic_options(), &layers, &config, V4_1),
     );
     assert_described_like_kafka(
         "t2 later",
-        &describe::describe_topic(&OptionValues::new(), &layers, &config),
+        &describe::describe_topic(&OptionValues::new(), &layers, &config, V4_1),
     );
 }
 
@@ -158,7 +160,7 @@ fn only_requested_options_are_described() {
         "cleanup.policy",
         "retention.bytes",
     ];
-    let entries = describe::describe_topic(&changed_topic_options(), &layers, &config);
+    let entries = describe::describe_topic(&changed_topic_options(), &layers, &config, V4_1);
     assert_described_like_kafka(
         "t1 later, some keys",
         &describe::retain_named(entries, &request.map(str::to_owned)),
@@ -174,11 +176,19 @@ fn only_requested_options_are_described() {
 fn a_node_is_described_as_kafka_describes_it() {
     assert_described_like_kafka(
         "node",
-        &describe::describe_node(&initial_layers(), &initial_layers().to_config().unwrap()),
+        &describe::describe_node(
+            &initial_layers(),
+            &initial_layers().to_config().unwrap(),
+            V4_1,
+        ),
     );
     assert_described_like_kafka(
         "node later",
-        &describe::describe_node(&changed_layers(), &changed_layers().to_config().unwrap()),
+        &describe::describe_node(
+            &changed_layers(),
+            &changed_layers().to_config().unwrap(),
+            V4_1,
+        ),
     );
 }
 
@@ -198,12 +208,22 @@ fn the_cluster_default_shows_only_what_was_set() {
 fn a_group_shows_the_brokers_values_as_its_defaults() {
     assert_described_like_kafka(
         "group",
-        &describe::describe_group(&OptionValues::new(), &initial_layers().to_config().unwrap()),
+        &describe::describe_group(
+            &OptionValues::new(),
+            &initial_layers(),
+            &initial_layers().to_config().unwrap(),
+            V4_1,
+        ),
     );
     let own = values(&[("consumer.session.timeout.ms", "50000")]);
     assert_described_like_kafka(
         "group later",
-        &describe::describe_group(&own, &changed_layers().to_config().unwrap()),
+        &describe::describe_group(
+            &own,
+            &changed_layers(),
+            &changed_layers().to_config().unwrap(),
+            V4_1,
+        ),
     );
 }
 
@@ -225,7 +245,7 @@ fn a_created_topic_shows_values_converted_from_other_units() {
         ("created t1", topic_options(), initial_layers()),
         ("created t2", OptionValues::new(), changed_layers()),
     ] {
-        let ours: Vec<String> = describe::describe_created_topic(&own, &layers)
+        let ours: Vec<String> = describe::describe_created_topic(&own, &layers, V4_1)
             .iter()
             .map(format_created_entry)
             .collect();
@@ -246,4 +266,33 @@ fn invalid_values_set_at_run_time_are_ignored() {
         (config.log_cleaner_threads, config.log_retention_ms),
         (2, Some(7000))
     );
+}
+
+#[test]
+fn types_and_defaults_follow_the_level() {
+    let mut layers = initial_layers();
+    let file = &mut layers.file.0;
+    file.insert("log.dirs".to_owned(), "/a, /b,/a".to_owned());
+    let config = layers.to_config().unwrap();
+    assert_eq!(config.data_dirs(), ["/a", "/b"]);
+    let described = |release, name: &str| {
+        let entries = describe::describe_node(&layers, &config, release);
+        let entry = entries.into_iter().find(|it| it.name == name).unwrap();
+        format!("{} {:?}", entry.kind.name(), entry.value.unwrap())
+    };
+    assert_eq!(described(V4_1, "log.dirs"), r#"STRING "/a, /b,/a""#);
+    assert_eq!(described(V4_2, "log.dirs"), r#"LIST "/a,/b""#);
+    let linger = "group.coordinator.append.linger.ms";
+    assert_eq!(described(V4_1, linger), r#"INT "5""#);
+    assert_eq!(described(V4_2, linger), r#"INT "-1""#);
+}
+
+#[test]
+fn a_newer_option_of_a_topic_is_shown_if_the_broker_sets_it() {
+    let (name, mut layers) = ("max.decompressed.message.bytes", initial_layers());
+    layers.cluster.0.insert(name.to_owned(), "9".to_owned());
+    let config = layers.to_config().unwrap();
+    let entries = describe::describe_topic(&OptionValues::new(), &layers, &config, V4_1);
+    let entry = entries.iter().find(|it| it.name == name).unwrap();
+    assert_eq!(entry.value.as_deref(), Some("9"));
 }

@@ -1,6 +1,6 @@
 //! The options of consumer, share and streams groups (KIP-848, KIP-932, KIP-1071).
 
-use super::broker_keys::BrokerConfig;
+use super::OptionValues;
 use super::error::ConfigError;
 use super::key::config_keys;
 use super::share::DEAD_LETTER_TOPIC;
@@ -9,6 +9,12 @@ config_keys! {
     /// The configuration of a group, with values inherited from the broker.
     GroupConfig, table GROUP_KEYS;
 
+    /// The shortest time between two assignments of the consumer group.
+    "consumer.assignment.interval.ms": i32 = "1000", AtLeast(0), Dynamic
+        from ["group.consumer.assignment.interval.ms"];
+    /// Whether other threads compute the assignments of the consumer group.
+    "consumer.assignor.offload.enable": bool = "true", Any, Dynamic
+        from ["group.consumer.assignor.offload.enable"], Internal, Inert;
     /// The interval at which members of the consumer group send heartbeats.
     "consumer.heartbeat.interval.ms"
         consumer_heartbeat_interval_ms: i32 = "5000", AtLeast(1), Dynamic
@@ -50,40 +56,53 @@ config_keys! {
     /// A member leaves the share group when no heartbeat has come from it for this long.
     "share.session.timeout.ms" share_session_timeout_ms: i32 = "45000", AtLeast(1), Dynamic
         from ["group.share.session.timeout.ms"];
+    /// The lag in offsets up to which the state of a task counts as caught up. Members get this value.
+    "streams.acceptable.recovery.lag": i64 = "10000", AtLeast(0), Dynamic
+        from ["group.streams.acceptable.recovery.lag"], Internal;
+    /// The shortest time between two assignments of the streams group.
+    "streams.assignment.interval.ms": i32 = "1000", AtLeast(0), Dynamic
+        from ["group.streams.assignment.interval.ms"];
+    /// The assignor of the streams group; by default the first one of `group.streams.assignors`.
+    "streams.assignor.name": Option<String> = Null, Any, Dynamic from ["group.streams.assignors"];
+    /// Whether other threads compute the assignments of the streams group.
+    "streams.assignor.offload.enable": bool = "true", Any, Dynamic
+        from ["group.streams.assignor.offload.enable"], Internal, Inert;
     /// The interval at which members of the streams group send heartbeats.
     "streams.heartbeat.interval.ms" streams_heartbeat_interval_ms: i32 = "5000", AtLeast(1), Dynamic
-        from ["group.streams.heartbeat.interval.ms"], Streams;
+        from ["group.streams.heartbeat.interval.ms"];
+    /// The time for which the first assignment of the streams group waits for more members.
+    "streams.initial.rebalance.delay.ms": i32 = "3000", AtLeast(0), Dynamic
+        from ["group.streams.initial.rebalance.delay.ms"];
     /// The number of standby replicas of each task of the streams group.
-    "streams.num.standby.replicas" streams_num_standby_replicas: i32 = "0", AtLeast(0), Dynamic
-        from ["group.streams.num.standby.replicas"], Streams;
+    "streams.num.standby.replicas": i32 = "0", AtLeast(0), Dynamic
+        from ["group.streams.num.standby.replicas"];
+    /// The number of tasks of the streams group that may warm up at once. The assignor creates none.
+    "streams.num.warmup.replicas": i32 = "2", AtLeast(0), Dynamic
+        from ["group.streams.num.warmup.replicas"], Internal, Inert;
+    /// The client tags that members of the streams group should have. The assignor does not use them.
+    "streams.rack.aware.assignment.tags": Vec<String> = "", Names, Dynamic
+        from ["group.streams.rack.aware.assignment.tags"];
     /// A member leaves the streams group when no heartbeat has come from it for this long.
     "streams.session.timeout.ms" streams_session_timeout_ms: i32 = "45000", AtLeast(1), Dynamic
-        from ["group.streams.session.timeout.ms"], Streams;
+        from ["group.streams.session.timeout.ms"];
+    /// The interval at which members of the streams group report the offsets of their tasks.
+    "streams.task.offset.interval.ms": i32 = "60000", AtLeast(1), Dynamic
+        from ["group.streams.task.offset.interval.ms"], Internal;
 }
 
+/// The name of the only assignor of streams groups.
+pub(super) const STREAMS_ASSIGNOR: &str = "sticky";
+
 impl GroupConfig {
-    /// Checks the limits of the broker, and that session timeouts exceed heartbeat intervals.
-    pub(crate) fn check_bounds(&self, broker: &BrokerConfig) -> Result<(), ConfigError> {
+    /// Checks the conditions besides the limits of the broker. `own` has the options of the group.
+    pub(super) fn check_consistency(&self, own: &OptionValues) -> Result<(), ConfigError> {
         let refuse = |message| Err(ConfigError::invalid_config(message));
-        for (name, value) in self.bounded_options() {
-            let (kind, rest) = name
-                .split_once('.')
-                .expect("an option begins with its protocol");
-            let least = format!("group.{kind}.min.{rest}");
-            // There is no minimum for standby replicas, and the name of their maximum lacks `num.`.
-            let most = format!("group.{kind}.max.{rest}").replace(".max.num.", ".max.");
-            if broker
-                .integer_value(&least)
-                .is_some_and(|least| i64::from(value) < least)
-            {
-                return refuse(format!("{name} must be greater than or equal to {least}"));
-            }
-            if broker
-                .integer_value(&most)
-                .is_some_and(|most| i64::from(value) > most)
-            {
-                return refuse(format!("{name} must be less than or equal to {most}"));
-            }
+        let assignor = own.get("streams.assignor.name").map(|name| name.trim());
+        if let Some(name) = assignor.filter(|name| *name != STREAMS_ASSIGNOR) {
+            return refuse(format!(
+                "streams.assignor.name '{name:.1000}' is not a registered task assignor. Registered \
+                 assignors are: [{STREAMS_ASSIGNOR}]."
+            ));
         }
         for (kind, session, heartbeat) in [
             (
@@ -114,60 +133,5 @@ impl GroupConfig {
             ));
         }
         Ok(())
-    }
-
-    /// The options for which a broker sets limits, in the order in which Kafka checks them. Those of
-    /// share groups are in [`super::share`].
-    fn bounded_options(&self) -> [(&'static str, i32); 5] {
-        [
-            (
-                "consumer.heartbeat.interval.ms",
-                self.consumer_heartbeat_interval_ms,
-            ),
-            (
-                "consumer.session.timeout.ms",
-                self.consumer_session_timeout_ms,
-            ),
-            (
-                "streams.heartbeat.interval.ms",
-                self.streams_heartbeat_interval_ms,
-            ),
-            (
-                "streams.session.timeout.ms",
-                self.streams_session_timeout_ms,
-            ),
-            (
-                "streams.num.standby.replicas",
-                self.streams_num_standby_replicas,
-            ),
-        ]
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::config::OptionValues;
-
-    fn group(name: &str, value: &str) -> GroupConfig {
-        let (broker, _) = BrokerConfig::from_properties(&[]).unwrap();
-        broker
-            .group_config(&OptionValues::from([(name.to_owned(), value.to_owned())]))
-            .unwrap()
-    }
-
-    #[test]
-    fn every_limited_option_has_a_maximum() {
-        let (broker, _) = BrokerConfig::from_properties(&[]).unwrap();
-        let defaults = broker.group_config(&OptionValues::new()).unwrap();
-        for (name, _) in defaults.bounded_options() {
-            let error = group(name, "2147483647").check_bounds(&broker).unwrap_err();
-            assert!(
-                error
-                    .message
-                    .starts_with(&format!("{name} must be less than")),
-                "{error}"
-            );
-        }
     }
 }

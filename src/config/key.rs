@@ -61,7 +61,11 @@ impl ConfigKey {
 
     /// Parses and validates a text for this option. Errors contain `name` as the option's name.
     pub(crate) fn parse_as(&self, name: &str, text: &str) -> Result<ConfigValue, ConfigError> {
-        let value = value::parse(self.kind, name, text)?;
+        let kind = match self.flags.contains(&Flag::Descriptions) {
+            true => ConfigType::String,
+            false => self.kind,
+        };
+        let value = value::parse(kind, name, text)?;
         self.valid.check(name, &value)?;
         Ok(value)
     }
@@ -100,8 +104,8 @@ pub(crate) enum Flag {
     Internal,
     /// Apache Kafka does not have the option. It is described only if it is set.
     Own,
-    /// Kafka 4.1 refuses the option. It is described only if it is set, since tools copy all options
-    /// of a topic to other clusters.
+    /// Kafka 4.1 refuses the option. Below the levels of Kafka 4.4 it is described only if it is
+    /// set, since tools copy all options of a topic to other clusters.
     Newer,
     /// The option tunes a mechanism of Apache Kafka that this broker does not have.
     Inert,
@@ -109,7 +113,8 @@ pub(crate) enum Flag {
     Java,
     Kerberos,
     Assertions,
-    Streams,
+    /// The option names the class for descriptions of topologies, which need not exist.
+    Descriptions,
     Tiered,
 }
 
@@ -121,7 +126,7 @@ impl Flag {
             Self::Java => Some("there is no Java virtual machine"),
             Self::Kerberos => Some("Kerberos is not supported"),
             Self::Assertions => Some("this release does not request tokens with JWT assertions"),
-            Self::Streams => Some("this release does not support streams groups"),
+            Self::Descriptions => Some("this release does not store descriptions of topologies"),
             Self::Tiered => Some("this release does not support tiered storage"),
         }
     }

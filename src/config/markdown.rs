@@ -8,11 +8,12 @@ use super::client_metrics::CLIENT_METRICS_KEYS;
 use super::group::GROUP_KEYS;
 use super::key::{ConfigKey, DefaultValue, Flag, UpdateMode};
 use super::quota::{CLIENT_QUOTA_KEYS, DYNAMIC_ONLY_KEYS, IP_QUOTA_KEYS};
+use super::release::ChangedDefault;
 use super::topic::TOPIC_KEYS;
 
 const INTRODUCTION: &str = "# Options
 
-The options are those of Apache Kafka 4.1. A node takes them from three places; where an option is
+The options are those of Apache Kafka 4.1 to 4.4. A node takes them from three places; where an option is
 set in several of them, the last one applies:
 
 1. the file that `--config` names, in the format of Kafka's `server.properties`
@@ -41,11 +42,24 @@ trust stores apply at once, other options of TLS at the next start.
 
 With the prefix `listener.name.NAME.` an option applies to one listener.
 
-The tables omit [`config.providers`](#placeholders) and `cluster.id`, with which a node
-[formats empty directories](clusters.md#configuration).
+The tables omit `cluster.id`, with which a node [formats empty directories](clusters.md#configuration).
 
 The file may be in UTF-8, UTF-16 or ISO 8859-1, with the line ends of any system. Options without effect
 are accepted and shown, so that existing files work; their description gives the reason.
+
+## Releases of Kafka
+
+Every option has its effect at every level of `metadata.version`, and a repeated item of a list counts
+once. What clients see follows the level, so that a new binary alone changes nothing for them:
+
+| from level | as in Kafka | change |
+|---|---|---|
+| 28 | 4.2 | Listeners and log directories are described as lists, and lists without repeated items. |
+| 30 | 4.3 | The options of a group have those of the broker as synonyms. Topics that are created automatically get the controller's `num.partitions` and `default.replication.factor`, unless the broker sets them. |
+| 31 | 4.4 | Topics are described with the options that 4.1 refuses. Refusals of a group's options name the limits as numbers. |
+
+A stored option of a group that is beyond the limits of the broker counts as the nearest limit. Values
+that only Kafka 4.1 accepts, such as lists with empty items, stay valid.
 
 ## Placeholders
 
@@ -105,7 +119,7 @@ const SECTIONS: &[(&str, &str)] = &[
     ),
     ("Consumer groups", "group.consumer.assignors"),
     ("Share groups", "group.share.assignors"),
-    ("Streams groups", "group.streams.heartbeat.interval.ms"),
+    ("Streams groups", "group.streams.assignors"),
     (
         "Transactions and idempotent producers",
         "transactional.id.expiration.ms",
@@ -165,12 +179,16 @@ fn table_row(key: &ConfigKey) -> String {
     };
     let note = match key.without_effect() {
         Some(reason) => format!(" *No effect: {reason}.*"),
-        None if key.flags.contains(&Flag::Newer) => " *Described only if it is set.*".to_owned(),
+        None if key.flags.contains(&Flag::Newer) => {
+            " *Below `metadata.version` 31 described only if it is set.*".to_owned()
+        }
         None if key.flags.contains(&Flag::Own) => " *Not an option of Apache Kafka.*".to_owned(),
         None => String::new(),
     };
+    let older = ChangedDefault::of(key.name).and_then(ChangedDefault::note);
+    let older = older.map(|it| format!(" {it}")).unwrap_or_default();
     format!(
-        "| `{}` | {} | {default} | {} | {mode} | {}{note} |",
+        "| `{}` | {} | {default} | {} | {mode} | {}{older}{note} |",
         key.name,
         key.kind.name(),
         key.valid.describe(),
@@ -189,7 +207,7 @@ mod tests {
             .lines()
             .filter(|line| line.starts_with("| `"))
             .collect();
-        assert_eq!(rows.len(), 421);
+        assert_eq!(rows.len(), 466);
         for row in rows {
             assert_eq!(row.matches('|').count(), 7, "{row}");
         }

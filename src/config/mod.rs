@@ -14,7 +14,10 @@
 //! - [`broker_keys`]: the table of the options of a broker
 //! - [`topic`]: the options of a topic
 //! - [`group`]: the options of a group
-//! - [`share`]: the limits of a broker for the options of a share group
+//! - [`group_limits`]: the limits of a broker for them
+//! - [`share`]: the options of share groups that several layers name
+//! - [`lists`]: the lists in which a repeated item counts once
+//! - [`release`]: the release of Kafka whose rules apply, and defaults that have changed
 //! - [`client_metrics`]: the options of a subscription to client metrics
 //! - [`quota`]: the tables of quotas
 //! - [`broker`]: values that follow from several options of a broker
@@ -53,10 +56,12 @@ pub(crate) mod encoding;
 pub(crate) mod error;
 pub(crate) mod foreign;
 pub(crate) mod group;
+pub(crate) mod group_limits;
 pub(crate) mod jaas;
 pub(crate) mod key;
 mod listener_options;
 pub(crate) mod listeners;
+mod lists;
 pub(crate) mod markdown;
 pub(crate) mod options;
 pub(crate) mod order;
@@ -66,6 +71,7 @@ mod origin_test;
 pub(crate) mod properties;
 pub(crate) mod quota;
 pub(crate) mod raw_options;
+pub(crate) mod release;
 mod replica_selector;
 pub(crate) mod roles;
 pub(crate) mod sasl;

@@ -1,5 +1,5 @@
-//! Compares the tables of options with those that Apache Kafka 4.1.2 reports, and for share groups
-//! Apache Kafka 4.4.0.
+//! Compares the tables of options with those that Apache Kafka 4.1.2 reports, and the newer options
+//! with those of Apache Kafka 4.4.0.
 
 use super::broker_keys::BROKER_KEYS;
 use super::client_metrics::{CLIENT_METRICS_KEYS, ClientMetricsConfig};
@@ -10,19 +10,21 @@ use super::topic::TOPIC_KEYS;
 use super::{BrokerConfig, TopicConfig};
 
 const KAFKA: &str = include_str!("testdata/kafka-4.1.2-configs.tsv");
-/// The options of share groups that are new or different in Kafka 4.4.0.
-const NEWER: &str = include_str!("testdata/kafka-4.4.0-share-configs.tsv");
-/// The options that keep the rules of Kafka 4.1, since its files must stay valid.
-const UNCHANGED: [&str; 3] = [
-    "group.share.assignors",
-    "group.share.enable",
-    "share.coordinator.snapshot.update.records.per.snapshot",
-];
+/// The options that are new or different in Kafka 4.4.0.
+const NEWER: &str = include_str!("testdata/kafka-4.4.0-configs.tsv");
 
-/// The rows of the options that follow Kafka 4.4.0, as their fields.
+/// The rows of the options that follow Kafka 4.4.0, as their fields. Options for which that release
+/// accepts less keep the rules of Kafka 4.1, whose files must stay valid.
 pub(super) fn newer_rows() -> impl Iterator<Item = Vec<&'static str>> {
+    let is_in_4_1 = |row: &[&str]| KAFKA.contains(&format!("\n{}\t{}\t", row[0], row[1]));
     let rows = NEWER.lines().skip(1).map(|row| row.split('\t').collect());
-    rows.filter(|row: &Vec<_>| !UNCHANGED.contains(&row[1]))
+    rows.filter(move |row: &Vec<_>| !is_in_4_1(row) || row[1].ends_with(".append.linger.ms"))
+        .map(|mut row| {
+            if row[1] == "config.providers" {
+                row[4] = "-";
+            }
+            row
+        })
 }
 
 fn tables() -> [(&'static str, &'static [ConfigKey]); 7] {
@@ -86,10 +88,14 @@ fn the_option_tables_equal_those_of_kafka() {
             of_kafka.map(|key| format_key(scope, key))
         })
         .collect();
-    let is_replaced =
-        |row: &str| newer_rows().any(|it| row.split('\t').take(2).eq(it[..2].to_vec()));
+    let newer: Vec<_> = newer_rows().collect();
+    let is_replaced = |row: &str| {
+        newer
+            .iter()
+            .any(|it| row.split('\t').take(2).eq(it[..2].to_vec()))
+    };
     let older = KAFKA.lines().skip(1).filter(|row| !is_replaced(row));
-    let newer = newer_rows().map(|row| row.join("\t"));
+    let newer = newer.iter().map(|row| row.join("\t"));
     let mut kafkas: Vec<String> = older.map(str::to_owned).chain(newer).collect();
     ours.sort_unstable();
     kafkas.sort_unstable();

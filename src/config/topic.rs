@@ -16,7 +16,7 @@ config_keys! {
     TopicConfig, table TOPIC_KEYS;
 
     /// What happens to old records: `delete` removes them by age and size, `compact` keeps the last
-    /// one of each key.
+    /// one of each key. An empty list keeps all.
     "cleanup.policy" cleanup_policy: Vec<String> = "delete", OneOf(CLEANUP_POLICIES), Dynamic
         from ["log.cleanup.policy"];
     /// The compression of stored batches. `producer` keeps them as they are sent.
@@ -68,6 +68,10 @@ config_keys! {
     /// Records older than this are compacted, whatever share of the log is uncompacted.
     "max.compaction.lag.ms" max_compaction_lag_ms: i64 = "9223372036854775807", AtLeast(1), Dynamic
         from ["log.cleaner.max.compaction.lag.ms"];
+    /// The largest record of a compressed batch in bytes, after decompression.
+    "max.decompressed.message.bytes"
+        max_decompressed_message_bytes: i32 = "2147483639", Between(1, 2_147_483_639), Dynamic
+        from ["max.decompressed.message.bytes"], Newer;
     /// The largest record batch in bytes, after compression.
     "max.message.bytes" max_message_bytes: i32 = "1048588", AtLeast(0), Dynamic
         from ["message.max.bytes"];
@@ -97,6 +101,12 @@ config_keys! {
     /// Whether a new segment reserves its full size on the disk.
     "preallocate" preallocate: bool = "false", Any, Dynamic
         from ["log.preallocate"];
+    /// The bytes of newer records after which a closed segment is copied to remote storage.
+    "remote.copy.lag.bytes": i64 = "-1", AtLeast(-1), Dynamic
+        from ["log.remote.copy.lag.bytes"], Newer, Tiered;
+    /// The age at which a closed segment is copied to remote storage.
+    "remote.copy.lag.ms": i64 = "0", AtLeast(-1), Dynamic
+        from ["log.remote.copy.lag.ms"], Newer, Tiered;
     /// Whether a tiered topic stops copying segments to remote storage.
     "remote.log.copy.disable" remote_log_copy_disable: bool = "false", Any, Dynamic, Tiered;
     /// Whether the remote segments are deleted when `remote.storage.enable` is switched off.
@@ -239,8 +249,7 @@ impl TopicConfig {
                  configured with remote log storage.",
             ));
         }
-        let cleanup = self.cleanup();
-        if cleanup.compact || !cleanup.delete {
+        if self.cleanup().compact {
             return Err(ConfigError::invalid_config(
                 "Remote log storage only supports topics with cleanup.policy=delete",
             ));

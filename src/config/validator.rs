@@ -31,6 +31,10 @@ pub(crate) enum Validator {
     NonEmptyText,
     NonNullText,
     NonEmptyList,
+    /// A list without empty items.
+    Names,
+    /// The same with at least one item.
+    NonEmptyNames,
     /// A list of `partition:broker` pairs, or `*`.
     ThrottledReplicas,
     /// `latest`, `earliest`, or `by_duration:` with an ISO 8601 duration.
@@ -82,6 +86,18 @@ impl Validator {
             (Self::NonEmptyText, ConfigValue::Text(text)) if text.is_empty() => {
                 refuse(format_args!("String must be non-empty"))
             }
+            (Self::NonEmptyNames, ConfigValue::List(items)) if items.is_empty() => {
+                Err(ConfigError::invalid_config(format!(
+                    "Configuration '{name}' must not be empty. Valid values include: any non-empty \
+                     value"
+                )))
+            }
+            (Self::Names | Self::NonEmptyNames, ConfigValue::List(items))
+                if items.iter().any(String::is_empty) =>
+            {
+                let message = format!("Configuration '{name}' values must not be empty.");
+                Err(ConfigError::invalid_config(message))
+            }
             (Self::ThrottledReplicas, ConfigValue::List(items))
                 if !are_throttled_replicas(items) =>
             {
@@ -113,6 +129,8 @@ impl Validator {
             Self::NonEmptyText => "non-empty string".to_owned(),
             Self::NonNullText => "non-null string".to_owned(),
             Self::NonEmptyList => "non-empty list".to_owned(),
+            Self::Names => "list without duplicates".to_owned(),
+            Self::NonEmptyNames => "non-empty list without duplicates".to_owned(),
             Self::ThrottledReplicas => {
                 "[partitionId]:[brokerId],[partitionId]:[brokerId],...".to_owned()
             }

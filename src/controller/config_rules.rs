@@ -1,5 +1,6 @@
 //! What the controller must know about the names and values of dynamic configs.
 
+use crate::config::release::Release;
 use crate::metadata::image::configs::{DynamicOptions, Resource, ResourceType};
 use crate::protocol::error::Refusal;
 
@@ -11,6 +12,7 @@ pub(crate) trait ConfigRules: Send + Sync {
         resource: &Resource,
         all: &DynamicOptions,
         existing: &DynamicOptions,
+        release: Release,
     ) -> Result<(), Refusal>;
 
     /// Whether a config is a list, so that values can be appended to it.

@@ -204,7 +204,7 @@ impl ControllerState {
             }
         }
         let rules = &self.settings.config_rules;
-        rules.validate(resource, &all, &existing)
+        rules.validate(resource, &all, &existing, self.image.features.release())
     }
 
     /// Returns an error if eligible leader replicas (ELR) are enabled and the record would give a

@@ -37,6 +37,7 @@ impl ConfigRules for TestConfigRules {
         _: &Resource,
         all: &DynamicOptions,
         _: &DynamicOptions,
+        _: crate::config::release::Release,
     ) -> Result<(), Refusal> {
         let known = |name: &str| {
             matches!(

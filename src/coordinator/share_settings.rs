@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::share::{DEAD_LETTER_TOPIC, bounded_values, is_true};
+use crate::config::group_limits::{self, LimitedOption};
+use crate::config::share::{DEAD_LETTER_TOPIC, is_true};
 use crate::config::validator::parse_duration_ms;
 use crate::config::{BrokerConfig, OptionValues};
 use crate::metadata::image::MetadataImage;
@@ -63,16 +64,17 @@ impl ShareSettings {
 
     fn from_options(own: &OptionValues, broker: &BrokerConfig) -> Self {
         let text = |name: &str| own.get(name).map(|text| text.trim());
-        let [heartbeat, session, lock, deliveries, locks, assignment] = bounded_values(own, broker);
-        let time = |ms: i32| Duration::from_millis(ms.unsigned_abs().into());
+        let value = |option: LimitedOption| option.value(own, broker);
+        let time = |option| Duration::from_millis(value(option).unsigned_abs().into());
+        let deliveries = value(group_limits::SHARE_DELIVERY_LIMIT);
         let dead_letter_topic = text(DEAD_LETTER_TOPIC).filter(|name| !name.is_empty());
         Self {
-            heartbeat_interval: time(heartbeat),
-            session_timeout: time(session),
-            assignment_interval: time(assignment),
-            lock_duration: time(lock),
+            heartbeat_interval: time(group_limits::SHARE_HEARTBEAT_INTERVAL),
+            session_timeout: time(group_limits::SHARE_SESSION_TIMEOUT),
+            assignment_interval: time(group_limits::SHARE_ASSIGNMENT_INTERVAL),
+            lock_duration: time(group_limits::SHARE_LOCK_DURATION),
             delivery_count_limit: deliveries.try_into().unwrap_or(i16::MAX),
-            record_locks_max: locks,
+            record_locks_max: value(group_limits::SHARE_RECORD_LOCKS),
             allows_renewal: text("share.renew.acknowledge.enable").is_none_or(is_true),
             is_read_committed: text("share.isolation.level") == Some("read_committed"),
             offset_reset: text("share.auto.offset.reset")
@@ -101,6 +103,7 @@ impl OffsetReset {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::release::Release;
     use crate::config::{alter, properties};
 
     fn broker(options: &str) -> Result<BrokerConfig, String> {
@@ -155,7 +158,7 @@ mod tests {
             copies_dead_records: true,
         };
         let broker = broker("").unwrap();
-        assert_eq!(alter::check_group(&own, &broker), Ok(()));
+        assert_eq!(alter::check_group(&own, &broker, Release::V4_1), Ok(()));
         assert_eq!(ShareSettings::from_options(&own, &broker), expected);
     }
 
@@ -169,7 +172,7 @@ mod tests {
             ("share.record.lock.duration.ms=14999", "15000 to 60000"),
         ] {
             let (name, _) = option.split_once('=').unwrap();
-            let error = alter::check_group(&own(option), &broker).unwrap_err();
+            let error = alter::check_group(&own(option), &broker, Release::V4_1).unwrap_err();
             let expected = format!("{name} must be in the range {why} inclusive.");
             assert_eq!(error.message, expected);
         }
@@ -182,7 +185,7 @@ mod tests {
     #[test]
     fn an_internal_topic_is_no_dead_letter_topic() {
         let own = own("errors.deadletterqueue.topic.name= __consumer_offsets");
-        let error = alter::check_group(&own, &broker("").unwrap()).unwrap_err();
+        let error = alter::check_group(&own, &broker("").unwrap(), Release::V4_1).unwrap_err();
         assert!(error.message.ends_with("must not start with '__'"));
     }
 

@@ -7,6 +7,7 @@ use crate::config::alter::{self, BrokerTarget};
 use crate::config::client_metrics::is_plausible_pattern;
 use crate::config::key::{self, ConfigKey};
 use crate::config::options::Options;
+use crate::config::release::Release;
 use crate::config::value::ConfigType;
 use crate::config::{broker_keys, client_metrics, group, topic};
 use crate::controller::config_rules::ConfigRules;
@@ -25,12 +26,22 @@ impl ConfigRules for OptionRules {
         resource: &Resource,
         all: &configs::DynamicOptions,
         existing: &configs::DynamicOptions,
+        release: Release,
     ) -> Result<(), Refusal> {
         check_resource_name(resource)?;
+        // An option of an older or a newer Kafka may be stored. It has no effect, and must not
+        // prevent changes of the others.
+        let mut known = all.clone();
+        known.retain(|name, value| {
+            resource.kind == ResourceType::Broker
+                || find_key(resource.kind, name).is_some()
+                || existing.get(name) != Some(value)
+        });
+        let all = &known;
         let current = self.options.current();
         let checked = match resource.kind {
             ResourceType::Topic => alter::check_topic(all, existing, &current.config),
-            ResourceType::Group => alter::check_group(all, &current.config),
+            ResourceType::Group => alter::check_group(all, &current.config, release),
             ResourceType::ClientMetrics => {
                 alter::check_client_metrics(all, &is_plausible_pattern).map(|_| ())
             }

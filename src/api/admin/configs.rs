@@ -103,19 +103,20 @@ fn describe_resource(
     authorize_options(ctx, Operation::DescribeConfigs, &resource)?;
     let own = own_options(ctx, &resource);
     let (layers, config) = (&options.layers, &options.config);
+    let release = ctx.image().features.release();
     let all = match kind {
         ResourceType::Topic => {
             names::validate_topic_name(name)?;
             if ctx.image().topics.topic_by_name(name).is_none() {
                 return Err(Refusal::new(ErrorCode::UnknownTopicOrPartition, ""));
             }
-            describe::describe_topic(&own, layers, config)
+            describe::describe_topic(&own, layers, config, release)
         }
         ResourceType::Broker if name.is_empty() => describe::describe_cluster_default(layers),
         ResourceType::Broker => {
             let expected = |own| format!("broker id, expected {own} or empty string,");
             ctx.check_own_id(name, "Broker", expected)?;
-            describe::describe_node(layers, config)
+            describe::describe_node(layers, config, release)
         }
         ResourceType::BrokerLogger => loggers::describe(ctx, name)?,
         ResourceType::ClientMetrics if name.is_empty() => {
@@ -126,7 +127,7 @@ fn describe_resource(
         ResourceType::Group if name.is_empty() => {
             return Err(invalid_request("Group name must not be empty"));
         }
-        ResourceType::Group => describe::describe_group(&own, config),
+        ResourceType::Group => describe::describe_group(&own, layers, config, release),
     };
     let keys = requested.configuration_keys.iter().flatten();
     let keys: Vec<String> = keys.map(|key| key.to_string()).collect();

@@ -187,7 +187,8 @@ fn created_topic_result(
     }
     if ctx.may_quietly(Operation::DescribeConfigs, Resource::Topic(name)) {
         let options = ctx.node.options.current();
-        let entries = describe::describe_created_topic(&created.configs, &options.layers);
+        let release = ctx.image().features.release();
+        let entries = describe::describe_created_topic(&created.configs, &options.layers, release);
         let configs = entries.into_iter().map(|entry| {
             CreatableTopicConfigs::default()
                 .with_name(StrBytes::from_string(entry.name))

@@ -42,19 +42,34 @@ macro_rules! group_keys {
     /// The number of threads that serve groups. Here groups share all cores.
     "group.coordinator.threads": i32 = "4", AtLeast(1), ReadOnly, Inert;
     /// The time for which changes of groups are collected before they are written.
-    "group.coordinator.append.linger.ms": i32 = "5", AtLeast(0), ReadOnly, Inert;
+    "group.coordinator.append.linger.ms": i32 = "-1", AtLeast(-1), ReadOnly, Inert;
+    /// The number of threads that compute assignments and match regular expressions.
+    "group.coordinator.background.threads": i32 = "2", AtLeast(1), ReadOnly, Inert;
+    /// The largest buffer that the group coordinator keeps between two writes.
+    "group.coordinator.cached.buffer.max.bytes": i32 =
+        "1048588", AtLeast(524_288), ClusterWide, Inert;
 
     // Consumer groups
     /// The assignors of consumer groups. The first one is the default.
     "group.consumer.assignors"
         group_consumer_assignors: Vec<String> = "uniform,range", Any, ReadOnly;
+    /// The shortest time between two assignments of a consumer group.
+    "group.consumer.assignment.interval.ms"
+        group_consumer_assignment_interval_ms: i32 = "1000", AtLeast(0), ClusterWide;
+    /// Whether other threads compute the assignments of consumer groups.
+    "group.consumer.assignor.offload.enable": bool = "true", Any, ClusterWide, Internal, Inert;
     /// The interval at which members of consumer groups send heartbeats.
     "group.consumer.heartbeat.interval.ms"
         group_consumer_heartbeat_interval_ms: i32 = "5000", AtLeast(1), ReadOnly;
+    /// The longest assignment interval that can be set for a consumer group.
+    "group.consumer.max.assignment.interval.ms"
+        group_consumer_max_assignment_interval_ms: i32 = "15000", AtLeast(0), ReadOnly;
     /// The longest heartbeat interval that can be set for a consumer group.
-    "group.consumer.max.heartbeat.interval.ms": i32 = "15000", AtLeast(1), ReadOnly;
+    "group.consumer.max.heartbeat.interval.ms"
+        group_consumer_max_heartbeat_interval_ms: i32 = "15000", AtLeast(1), ReadOnly;
     /// The longest session timeout that can be set for a consumer group.
-    "group.consumer.max.session.timeout.ms": i32 = "60000", AtLeast(1), ReadOnly;
+    "group.consumer.max.session.timeout.ms"
+        group_consumer_max_session_timeout_ms: i32 = "60000", AtLeast(1), ReadOnly;
     /// The largest number of members of a consumer group.
     "group.consumer.max.size" group_consumer_max_size: i32 = "2147483647", AtLeast(1), ReadOnly;
     /// Whether groups may change from the classic to the consumer protocol, and back.
@@ -62,10 +77,15 @@ macro_rules! group_keys {
         group_consumer_migration_policy: String =
             "bidirectional",
             OneOfAnyCase(&["DISABLED", "DOWNGRADE", "UPGRADE", "BIDIRECTIONAL"]), ReadOnly;
+    /// The shortest assignment interval that can be set for a consumer group.
+    "group.consumer.min.assignment.interval.ms"
+        group_consumer_min_assignment_interval_ms: i32 = "0", AtLeast(0), ReadOnly;
     /// The shortest heartbeat interval that can be set for a consumer group.
-    "group.consumer.min.heartbeat.interval.ms": i32 = "5000", AtLeast(1), ReadOnly;
+    "group.consumer.min.heartbeat.interval.ms"
+        group_consumer_min_heartbeat_interval_ms: i32 = "5000", AtLeast(1), ReadOnly;
     /// The shortest session timeout that can be set for a consumer group.
-    "group.consumer.min.session.timeout.ms": i32 = "45000", AtLeast(1), ReadOnly;
+    "group.consumer.min.session.timeout.ms"
+        group_consumer_min_session_timeout_ms: i32 = "45000", AtLeast(1), ReadOnly;
     /// The interval at which regular expressions are matched with all topics again.
     "group.consumer.regex.refresh.interval.ms"
         group_consumer_regex_refresh_interval_ms: i32 =
@@ -203,23 +223,70 @@ macro_rules! group_keys {
         share_coordinator_write_timeout_ms: i32 = "5000", AtLeast(1), ReadOnly;
 
     // Streams groups
+    /// The assignors of streams groups. Only `sticky` exists.
+    "group.streams.assignors"
+        group_streams_assignors: Vec<String> = "sticky", NonEmptyNames, ReadOnly;
+    /// The lag in offsets up to which the state of a task counts as caught up. Members get this value.
+    "group.streams.acceptable.recovery.lag"
+        group_streams_acceptable_recovery_lag: i64 = "10000", AtLeast(0), ReadOnly, Internal;
+    /// The shortest time between two assignments of a streams group.
+    "group.streams.assignment.interval.ms"
+        group_streams_assignment_interval_ms: i32 = "1000", AtLeast(0), ClusterWide;
+    /// Whether other threads compute the assignments of streams groups.
+    "group.streams.assignor.offload.enable": bool = "true", Any, ClusterWide, Internal, Inert;
     /// The interval at which members of streams groups send heartbeats.
-    "group.streams.heartbeat.interval.ms": i32 = "5000", AtLeast(1), ReadOnly, Streams;
+    "group.streams.heartbeat.interval.ms"
+        group_streams_heartbeat_interval_ms: i32 = "5000", AtLeast(1), ReadOnly;
+    /// The time for which the first assignment of a streams group waits for more members.
+    "group.streams.initial.rebalance.delay.ms"
+        group_streams_initial_rebalance_delay_ms: i32 = "3000", AtLeast(0), ReadOnly;
+    /// The longest assignment interval that can be set for a streams group.
+    "group.streams.max.assignment.interval.ms"
+        group_streams_max_assignment_interval_ms: i32 = "15000", AtLeast(0), ReadOnly;
     /// The longest heartbeat interval that can be set for a streams group.
-    "group.streams.max.heartbeat.interval.ms": i32 = "15000", AtLeast(1), ReadOnly, Streams;
+    "group.streams.max.heartbeat.interval.ms"
+        group_streams_max_heartbeat_interval_ms: i32 = "15000", AtLeast(1), ReadOnly;
     /// The longest session timeout that can be set for a streams group.
-    "group.streams.max.session.timeout.ms": i32 = "60000", AtLeast(1), ReadOnly, Streams;
+    "group.streams.max.session.timeout.ms"
+        group_streams_max_session_timeout_ms: i32 = "60000", AtLeast(1), ReadOnly;
     /// The largest number of members of a streams group.
-    "group.streams.max.size": i32 = "2147483647", AtLeast(1), ReadOnly, Streams;
+    "group.streams.max.size"
+        group_streams_max_size: i32 = "2147483647", AtLeast(1), ReadOnly;
     /// The largest number of standby replicas that can be set for a streams group.
-    "group.streams.max.standby.replicas": i32 = "2", AtLeast(0), ReadOnly, Streams;
+    "group.streams.max.standby.replicas"
+        group_streams_max_standby_replicas: i32 = "2", AtLeast(0), ReadOnly;
+    /// The largest number of warm-up tasks that can be set for a streams group.
+    "group.streams.max.warmup.replicas"
+        group_streams_max_warmup_replicas: i32 = "20", AtLeast(0), ReadOnly, Internal;
+    /// The shortest assignment interval that can be set for a streams group.
+    "group.streams.min.assignment.interval.ms"
+        group_streams_min_assignment_interval_ms: i32 = "0", AtLeast(0), ReadOnly;
     /// The shortest heartbeat interval that can be set for a streams group.
-    "group.streams.min.heartbeat.interval.ms": i32 = "5000", AtLeast(1), ReadOnly, Streams;
+    "group.streams.min.heartbeat.interval.ms"
+        group_streams_min_heartbeat_interval_ms: i32 = "5000", AtLeast(1), ReadOnly;
     /// The shortest session timeout that can be set for a streams group.
-    "group.streams.min.session.timeout.ms": i32 = "45000", AtLeast(1), ReadOnly, Streams;
+    "group.streams.min.session.timeout.ms"
+        group_streams_min_session_timeout_ms: i32 = "45000", AtLeast(1), ReadOnly;
+    /// The shortest interval of task offsets that can be set for a streams group.
+    "group.streams.min.task.offset.interval.ms"
+        group_streams_min_task_offset_interval_ms: i32 = "15000", AtLeast(1), ReadOnly, Internal;
     /// The number of standby replicas of each task of a streams group.
-    "group.streams.num.standby.replicas": i32 = "0", AtLeast(0), ReadOnly, Streams;
+    "group.streams.num.standby.replicas"
+        group_streams_num_standby_replicas: i32 = "0", AtLeast(0), ReadOnly;
+    /// The number of tasks of a streams group that may warm up at once. The assignor creates none.
+    "group.streams.num.warmup.replicas"
+        group_streams_num_warmup_replicas: i32 = "2", AtLeast(0), ReadOnly, Internal, Inert;
+    /// The client tags that members of streams groups should have. The assignor does not use them.
+    "group.streams.rack.aware.assignment.tags"
+        group_streams_rack_aware_assignment_tags: Vec<String> = "", Names, ReadOnly;
     /// A member leaves its streams group when no heartbeat has come from it for this long.
-    "group.streams.session.timeout.ms": i32 = "45000", AtLeast(1), ReadOnly, Streams;
+    "group.streams.session.timeout.ms"
+        group_streams_session_timeout_ms: i32 = "45000", AtLeast(1), ReadOnly;
+    /// The interval at which members of streams groups report the offsets of their tasks.
+    "group.streams.task.offset.interval.ms"
+        group_streams_task_offset_interval_ms: i32 = "60000", AtLeast(1), ReadOnly, Internal;
+    /// The Java class that stores the descriptions of topologies.
+    "group.streams.topology.description.plugin.class": Option<Class> =
+        Null, Any, ReadOnly, Descriptions;
     } };
 }

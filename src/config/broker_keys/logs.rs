@@ -43,6 +43,8 @@ macro_rules! log_keys {
     "log.dir" log_dir: String = "/tmp/kafka-logs", Any, ReadOnly;
     /// The directories of the partitions, usually one for each disk.
     "log.dirs" log_dirs: Option<String> = Null, Any, ReadOnly;
+    /// The directories that get no new replicas: entries of `log.dirs`, or `*` for all.
+    "cordoned.log.dirs" cordoned_log_dirs: Vec<String> = "", Names, PerBroker;
     /// Whether a starting node formats empty data directories. If not, it exits, so that a volume
     /// that is not mounted cannot become an empty node; `barnabas format` prepares new directories.
     "auto.format.enable" auto_format_enable: bool = "true", Any, ReadOnly, Own;

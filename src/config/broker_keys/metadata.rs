@@ -46,6 +46,12 @@ macro_rules! metadata_keys {
     /// A controller stands for election when the active one has been silent for this long.
     "controller.quorum.fetch.timeout.ms"
         controller_quorum_fetch_timeout_ms: i32 = "2000", AtLeast(0), ReadOnly;
+    /// The bytes of the metadata log that a broker or a controller without a vote fetches at once.
+    "controller.quorum.fetch.max.bytes"
+        controller_quorum_fetch_max_bytes: i32 = "1048576", AtLeast(1), ReadOnly;
+    /// The bytes of a snapshot that a broker or a controller without a vote fetches at once.
+    "controller.quorum.fetch.snapshot.max.bytes"
+        controller_quorum_fetch_snapshot_max_bytes: i32 = "1048576", AtLeast(1), ReadOnly;
     /// The time for which changes of metadata are collected before they are written.
     "controller.quorum.append.linger.ms": i32 = "25", AtLeast(0), ReadOnly, Inert;
     /// The time that a controller waits for the response of another controller.

@@ -32,6 +32,8 @@ macro_rules! node_keys {
             "PLAINTEXT", OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), ReadOnly;
     /// The listeners that serve controllers. They do not serve clients.
     "controller.listener.names" controller_listener_names: Option<String> = Null, Any, ReadOnly;
+    /// The names of the providers that fill [placeholders](#placeholders).
+    "config.providers": Vec<String> = "", Any, ClusterWide;
     /// The address of the HTTP server for metrics and health checks, as `host:port`; without a host,
     /// every interface. If it is empty, the node has no such server. `--metrics` sets this option.
     "http.address" http_address: String = "", Any, ReadOnly, Own;
@@ -51,6 +53,9 @@ macro_rules! node_keys {
     /// The addresses from which a node learns the controllers. A single node needs none.
     "controller.quorum.bootstrap.servers"
         controller_quorum_bootstrap_servers: Vec<String> = "", NonEmptyList, ReadOnly;
+    /// Whether a starting controller of a dynamic quorum adds itself to the voters.
+    "controller.quorum.auto.join.enable"
+        controller_quorum_auto_join_enable: bool = "false", Any, ReadOnly;
     /// A starting broker exits if no controller has registered it for this long.
     "initial.broker.registration.timeout.ms"
         initial_broker_registration_timeout_ms: i32 = "60000", Any, ReadOnly;
@@ -123,6 +128,8 @@ macro_rules! node_keys {
         max_request_partition_size_limit: i32 = "2000", AtLeast(1), ReadOnly;
     /// The largest record batch in bytes, after compression; the default of `max.message.bytes`.
     "message.max.bytes" message_max_bytes: i32 = "1048588", AtLeast(0), ClusterWide;
+    /// The largest record of a compressed batch in bytes, after decompression.
+    "max.decompressed.message.bytes": i32 = "2147483639", Between(1, 2_147_483_639), ClusterWide;
     /// The largest token in bytes that a client may send during SASL authentication.
     "sasl.server.max.receive.size" sasl_server_max_receive_size: i32 = "524288", Any, ReadOnly;
     /// The largest push of client metrics in bytes.

@@ -85,6 +85,10 @@ macro_rules! security_keys {
     "sasl.oauthbearer.expected.audience": Option<Vec<String>> = Null, Any, ReadOnly;
     /// The issuer that the token of a client must name.
     "sasl.oauthbearer.expected.issuer": Option<String> = Null, Any, ReadOnly;
+    /// Whether tokens for any audience are accepted if `sasl.oauthbearer.expected.audience` is not set.
+    "sasl.oauthbearer.allow.unverified.audience": bool = "false", Any, ReadOnly;
+    /// Whether `sasl.oauthbearer.expected.issuer` may be left out without a warning.
+    "sasl.oauthbearer.allow.unverified.issuer": bool = "false", Any, ReadOnly;
     /// The allowed difference between the clocks of the token issuer and the broker.
     "sasl.oauthbearer.clock.skew.seconds": i32 = "30", Any, ReadOnly;
     /// The claim of a token that contains its scope.

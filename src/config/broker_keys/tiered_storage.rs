@@ -7,6 +7,12 @@ macro_rules! tiered_storage_keys {
         log_local_retention_bytes: i64 = "-2", AtLeast(-2), ClusterWide, Tiered;
     /// The age of a tiered log on the local disk; -2 for its whole age.
     "log.local.retention.ms" log_local_retention_ms: i64 = "-2", AtLeast(-2), ClusterWide, Tiered;
+    /// The bytes of newer records after which a closed segment is copied to remote storage.
+    "log.remote.copy.lag.bytes": i64 = "-1", AtLeast(-1), ClusterWide, Tiered;
+    /// The age at which a closed segment is copied to remote storage.
+    "log.remote.copy.lag.ms": i64 = "0", AtLeast(-1), ClusterWide, Tiered;
+    /// Whether an empty follower begins at the first offset that is not in remote storage.
+    "follower.fetch.last.tiered.offset.enable": bool = "false", Any, ClusterWide, Tiered;
     /// Whether topics can keep old segments in remote storage.
     "remote.log.storage.system.enable"
         remote_log_storage_system_enable: bool = "false", Any, ReadOnly, Tiered;
@@ -34,6 +40,8 @@ macro_rules! tiered_storage_keys {
     /// The disk space for indexes of remote segments.
     "remote.log.index.file.cache.total.size.bytes": i64 =
         "1073741824", AtLeast(1), ClusterWide, Tiered;
+    /// The time for which an unused index of a remote segment stays on the local disk.
+    "remote.log.index.file.cache.ttl.ms": i64 = "900000", AtLeast(-1), ReadOnly, Internal, Tiered;
     /// The interval at which logs are checked for segments to copy.
     "remote.log.manager.task.interval.ms": i64 = "30000", AtLeast(1), ReadOnly, Tiered;
     /// The first delay after a segment could not be copied.
@@ -46,6 +54,8 @@ macro_rules! tiered_storage_keys {
         "0.2", BetweenReal(0.0, 0.5), ReadOnly, Internal, Tiered;
     /// The number of threads that follow the leaders of tiered partitions.
     "remote.log.manager.thread.pool.size": i32 = "2", AtLeast(1), ReadOnly, Tiered;
+    /// The newer name of `remote.log.manager.thread.pool.size`.
+    "remote.log.manager.follower.thread.pool.size": i32 = "2", AtLeast(1), ClusterWide, Tiered;
     /// The number of threads that copy segments to remote storage.
     "remote.log.manager.copier.thread.pool.size": i32 = "10", AtLeast(1), ClusterWide, Tiered;
     /// The number of threads that delete segments from remote storage.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::config::release::Release;
 use crate::metadata::record::{FeatureLevelRecord, Record};
 use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
 
@@ -40,6 +41,11 @@ impl Features {
     /// All enabled features with their levels, sorted by name.
     pub(crate) fn enabled_levels(&self) -> impl Iterator<Item = (&str, i16)> {
         self.0.iter().map(|(name, level)| (name.as_str(), *level))
+    }
+
+    /// The release of Kafka whose rules apply where they have changed since 4.1.
+    pub(crate) fn release(&self) -> Release {
+        Release::at_level(self.feature_level(METADATA_VERSION))
     }
 
     pub(crate) fn elr_enabled(&self) -> bool {

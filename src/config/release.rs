@@ -1,0 +1,90 @@
+//! The release of Kafka whose behaviour a cluster has, and the options that differ between releases.
+//!
+//! A rule that only accepts more holds in every cluster. A rule that changes what a working client
+//! sees follows `metadata.version`, so that a new binary alone changes nothing.
+
+/// A minor release of Apache Kafka.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Release {
+    V4_1,
+    V4_2,
+    V4_3,
+    V4_4,
+}
+
+/// A default that has changed.
+pub(super) struct ChangedDefault {
+    name: &'static str,
+    /// The first release with the newer default.
+    since: Release,
+    older: Option<&'static str>,
+    newer: &'static str,
+}
+
+impl Release {
+    /// The release that has introduced a level of `metadata.version`, or 4.1 for older levels.
+    pub(crate) fn at_level(metadata_version: i16) -> Self {
+        match metadata_version {
+            ..28 => Self::V4_1,
+            28..30 => Self::V4_2,
+            30 => Self::V4_3,
+            31.. => Self::V4_4,
+        }
+    }
+
+    /// The lowest level of `metadata.version` that [`Self::at_level`] maps to this release or a later one.
+    fn first_level(self) -> i16 {
+        let level = (1..).find(|level| Self::at_level(*level) >= self);
+        level.expect("every release has a level")
+    }
+}
+
+impl ChangedDefault {
+    /// The change of the default of a broker's or a group's option, if there is one.
+    pub(super) fn of(name: &str) -> Option<&'static Self> {
+        CHANGED_DEFAULTS.iter().find(|it| it.name == name)
+    }
+
+    /// The default in a release; `None` for null.
+    pub(super) fn in_release(&self, release: Release) -> Option<&'static str> {
+        match release < self.since {
+            true => self.older,
+            false => Some(self.newer),
+        }
+    }
+
+    /// A sentence for the reference, unless the defaults only differ in their spelling.
+    pub(super) fn note(&self) -> Option<String> {
+        let (older, level) = (self.older?, self.since.first_level());
+        Some(format!(
+            "Below `metadata.version` {level} the default is {older}."
+        ))
+    }
+}
+
+const CHANGED_DEFAULTS: &[ChangedDefault] = &[
+    ChangedDefault {
+        name: "group.coordinator.append.linger.ms",
+        since: Release::V4_2,
+        older: Some("5"),
+        newer: "-1",
+    },
+    ChangedDefault {
+        name: "sasl.oauthbearer.expected.audience",
+        since: Release::V4_2,
+        older: None,
+        newer: "",
+    },
+    ChangedDefault {
+        name: "group.consumer.assignment.interval.ms",
+        since: Release::V4_3,
+        older: Some("0"),
+        newer: "1000",
+    },
+    ChangedDefault {
+        name: "consumer.assignment.interval.ms",
+        since: Release::V4_3,
+        older: Some("0"),
+        newer: "1000",
+    },
+];
