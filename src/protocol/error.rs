@@ -1,6 +1,6 @@
 //! Kafka's error codes, and refusals: errors that are returned to a client.
 //!
-//! The table contains all codes of org.apache.kafka.common.protocol.Errors in Kafka 4.1.
+//! The table contains all codes of org.apache.kafka.common.protocol.Errors in Kafka 4.4.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -169,7 +169,7 @@ error_codes! {
     121 InvalidRecordState "INVALID_RECORD_STATE" "The record state is invalid. The acknowledgement of delivery could not be completed.";
     122 ShareSessionNotFound "SHARE_SESSION_NOT_FOUND" "The share session was not found.";
     123 InvalidShareSessionEpoch "INVALID_SHARE_SESSION_EPOCH" "The share session epoch is invalid.";
-    124 FencedStateEpoch "FENCED_STATE_EPOCH" "The share coordinator rejected the request because the share-group state epoch did not match.";
+    124 FencedStateEpoch "FENCED_STATE_EPOCH" "The coordinator rejected the request because the state epoch did not match.";
     125 InvalidVoterKey "INVALID_VOTER_KEY" "The voter key doesn't match the receiving replica's key.";
     126 DuplicateVoter "DUPLICATE_VOTER" "The voter is already part of the set of voters.";
     127 VoterNotFound "VOTER_NOT_FOUND" "The voter is not part of the set of voters.";
@@ -179,6 +179,9 @@ error_codes! {
     131 StreamsInvalidTopologyEpoch "STREAMS_INVALID_TOPOLOGY_EPOCH" "The supplied topology epoch is invalid.";
     132 StreamsTopologyFenced "STREAMS_TOPOLOGY_FENCED" "The supplied topology epoch is outdated.";
     133 ShareSessionLimitReached "SHARE_SESSION_LIMIT_REACHED" "The limit of share sessions has been reached.";
+    134 GroupDeletionFailed "GROUP_DELETION_FAILED" "DeleteGroups could not complete; see the error message on the per-group result for details.";
+    135 StreamsTopologyDescriptionUpdateFailed "STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED" "The broker could not process the topology description update; see the error message for details.";
+    136 ControllerIdNotRegistered "CONTROLLER_ID_NOT_REGISTERED" "The given controller ID was not registered.";
 }
 
 impl ErrorCode {
@@ -243,10 +246,10 @@ mod tests {
 
     #[test]
     fn every_code_is_found_by_its_number() {
-        for code in -1..=133 {
+        for code in -1..=136 {
             assert_eq!(ErrorCode::from_code(code).map(ErrorCode::code), Some(code));
         }
-        assert_eq!(ErrorCode::from_code(134), None);
+        assert_eq!(ErrorCode::from_code(137), None);
         assert_eq!(ErrorCode::UnknownTopicId.name(), "UNKNOWN_TOPIC_ID");
     }
 }
