@@ -108,7 +108,7 @@ pub fn both_sides(
 ) -> [Transcript; 2] {
     let mut ours = scenario(BrokerKind::from_env());
     if KafkaRelease::selected() == KafkaRelease::V4_1 {
-        ours.map_outputs(baseline::from_newer_share_groups);
+        ours.map_outputs(baseline::translate_output);
     }
     let recording = Recording::new(name, key.with_steps(&ours));
     let theirs = recording.read_or_run(|| scenario(BrokerKind::ApacheKafka));

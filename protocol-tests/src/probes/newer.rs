@@ -2,9 +2,10 @@
 
 use super::layout::Layouts;
 use super::template::hex;
+use crate::wire::{Connection, raw_frame};
 
 /// The name, the key and the version of each API.
-const VERSIONS: [(&str, i16, i16); 5] = [
+const VERSIONS: &[(&str, i16, i16)] = &[
     ("ShareFetch", 78, 2),
     ("ShareAcknowledge", 79, 2),
     ("WriteShareGroupState", 85, 1),
@@ -15,13 +16,13 @@ const VERSIONS: [(&str, i16, i16); 5] = [
 /// Returns the key, the version and the body of requests that Kafka's classes have serialized.
 pub fn requests() -> Vec<(i16, i16, Vec<u8>)> {
     let messages = include_str!("../../../src/protocol/newer/testdata/kafka-4.4.0-messages.txt");
-    let of_api = |(name, key, version)| {
+    let of_api = |&(name, key, version): &(&str, i16, i16)| {
         let start = format!("{name}Request {version} ");
         let row = messages.lines().find_map(|line| line.strip_prefix(&start));
         let bodies = row.expect("each version is listed").split(' ').take(2);
         bodies.map(move |body| (key, version, hex(body).collect()))
     };
-    VERSIONS.into_iter().flat_map(of_api).collect()
+    VERSIONS.iter().flat_map(of_api).collect()
 }
 
 /// Decodes a response with its header. Returns nothing if `kafka-protocol` has its version.
@@ -29,4 +30,18 @@ pub fn check_response(key: i16, version: i16, frame: &[u8]) -> Option<Result<(),
     thread_local!(static LAYOUTS: Layouts = Layouts::load());
     let is_newer = VERSIONS.iter().any(|it| (it.1, it.2) == (key, version));
     is_newer.then(|| LAYOUTS.with(|it| it.decode(key, version.into(), frame).map(drop)))
+}
+
+/// Sends the requests of a version, and fails unless each gets a response that can be decoded.
+#[track_caller]
+pub fn check_version(client: &mut Connection, key: i16, version: i16) {
+    let mut requests = requests();
+    requests.retain(|it| (it.0, it.1) == (key, version));
+    assert!(!requests.is_empty(), "API {key} v{version} has no request");
+    for (.., body) in requests {
+        let sent = client.send(&raw_frame(key, version, true, &body));
+        sent.expect("the broker reads the request");
+        let response = client.receive().ok().flatten().expect("a response");
+        assert_eq!(check_response(key, version, &response), Some(Ok(())));
+    }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
 use protocol_tests::metrics::MetricsEndpoint;
+use protocol_tests::probes::newer;
 use protocol_tests::quotas::alteration;
 use protocol_tests::share::start_offset_and_lag;
 use protocol_tests::share::{call_acknowledge, call_fetch};
@@ -25,6 +26,9 @@ fn add_request<R: Request + 'static>(
     build_request: impl Fn(i16) -> R + 'static,
 ) {
     let ask = move |client: &mut Connection, version: i16| {
+        if version > R::VERSIONS.max {
+            return newer::check_version(client, R::KEY, version);
+        }
         client.call(version, &build_request(version));
     };
     requests.insert(R::KEY, (lowest_version, Box::new(ask)));
@@ -59,9 +63,11 @@ fn every_listed_api_version_gets_a_valid_response() {
 
     let listed = client.call(0, &ApiVersionsRequest::default()).api_keys;
     for row in &listed {
-        let Some((lowest, ask)) = requests.remove(&row.api_key) else {
-            panic!("this test has no request for API {}", row.api_key);
-        };
+        let key = row.api_key;
+        let ask_newer = move |client: &mut Connection, it| newer::check_version(client, key, it);
+        let (lowest, ask) = requests
+            .remove(&key)
+            .unwrap_or_else(|| (0, Box::new(ask_newer)));
         for version in row.min_version.max(lowest)..=row.max_version {
             println!("API {} version {version}", row.api_key);
             ask(&mut client, version);

@@ -241,11 +241,11 @@ fn correct_checksum(body: &mut [u8]) {
 
 #[track_caller]
 fn check_response_is_valid(key: i16, version: i16, mut response: Bytes, what: &str) {
-    let api = ApiKey::try_from(key).expect("a known API");
     let whole = response.clone();
     if let Some(decoded) = newer::check_response(key, version, &whole) {
         return assert_eq!(decoded, Ok(()), "{} to {what}", hex(&whole));
     }
+    let api = ApiKey::try_from(key).expect("a known API");
     let header = ResponseHeader::decode(&mut response, api.response_header_version(version));
     assert!(header.is_ok(), "no header in {} to {what}", hex(&whole));
     let body = decode_response(key, version, &mut response);
@@ -450,14 +450,15 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 fn frame_with_header(key: i16, version: i16, body: &[u8]) -> Vec<u8> {
-    let api = ApiKey::try_from(key).expect("a known API");
+    // The APIs that the crate does not know have only flexible versions.
+    let header_version = ApiKey::try_from(key).map_or(2, |it| it.request_header_version(version));
     let mut frame = BytesMut::new();
     RequestHeader::default()
         .with_request_api_key(key)
         .with_request_api_version(version)
         .with_correlation_id(CORRELATION_ID)
         .with_client_id(Some(StrBytes::from_static_str("mutant")))
-        .encode(&mut frame, api.request_header_version(version))
+        .encode(&mut frame, header_version)
         .expect("a header encodes");
     frame.put_slice(body);
     frame.to_vec()
