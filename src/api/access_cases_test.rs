@@ -25,14 +25,8 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, Replic
 use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource as ChangedResource;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::offset_commit_request::{
-    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
 use kafka_protocol::messages::offset_delete_request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
-};
-use kafka_protocol::messages::offset_fetch_request::{
-    OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
 use kafka_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderPartition, OffsetForLeaderTopic,
@@ -51,6 +45,13 @@ use crate::protocol::error::ErrorCode::{
     self, ClusterAuthorizationFailed, DelegationTokenAuthorizationFailed, GroupAuthorizationFailed,
     TopicAuthorizationFailed, TransactionalIdAuthorizationFailed,
 };
+use crate::protocol::newer::add_voter::AddRaftVoterRequest;
+use crate::protocol::newer::delete_groups::DeleteGroupsRequest;
+use crate::protocol::newer::list_offsets::ListOffsetsRequest;
+use crate::protocol::newer::offsets::{
+    OffsetCommitRequest, OffsetCommitRequestTopic, OffsetFetchRequest, OffsetFetchRequestGroup,
+    OffsetFetchRequestTopic, TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic,
+};
 use crate::protocol::newer::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest,
 };
@@ -58,6 +59,9 @@ use crate::protocol::newer::share_fetch::ShareFetchRequest;
 use crate::protocol::newer::share_offsets::{self, DescribeShareGroupOffsetsRequest};
 use crate::protocol::newer::share_state::{
     ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
+};
+use crate::protocol::newer::txn_markers::{
+    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 use crate::protocol::voter::VoterMessageRequest;
 
@@ -145,12 +149,16 @@ fn group() -> GroupId {
 }
 
 pub(super) fn offset_commit() -> OffsetCommitRequest {
-    let committed = OffsetCommitRequestTopic::default()
-        .with_name(topic())
-        .with_partitions(vec![OffsetCommitRequestPartition::default()]);
-    OffsetCommitRequest::default()
-        .with_group_id(group())
-        .with_topics(vec![committed])
+    let committed = OffsetCommitRequestTopic {
+        name: topic(),
+        topic_id: id_of_t(),
+        partitions: vec![Default::default()],
+    };
+    OffsetCommitRequest {
+        group_id: "g".into(),
+        topics: vec![committed],
+        ..Default::default()
+    }
 }
 
 /// Opens a share session with partition 0 of `t`, and asks for no records.
@@ -202,23 +210,24 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
                 .with_topic_id(id_of_t().0.into())
                 .with_partitions(vec![FetchPartition::default()])]);
             ["READ topic t"] => [TopicAuthorizationFailed];
-        ListOffsetsRequest: ListOffsetsRequest::default()
+        ListOffsetsRequest: ListOffsetsRequest(kafka_protocol::messages::ListOffsetsRequest::default()
             .with_replica_id(BrokerId(-1))
             .with_topics(vec![ListOffsetsTopic::default()
                 .with_name(topic())
-                .with_partitions(vec![ListOffsetsPartition::default()])]);
+                .with_partitions(vec![ListOffsetsPartition::default()])]));
             ["DESCRIBE topic t"] => [TopicAuthorizationFailed];
         MetadataRequest: MetadataRequest::default()
             .with_topics(Some(vec![MetadataRequestTopic::default().with_name(Some(topic()))]));
             ["DESCRIBE topic t"] => [TopicAuthorizationFailed];
         OffsetCommitRequest: offset_commit();
             ["READ group g", "READ topic t"] => [GroupAuthorizationFailed];
-        OffsetFetchRequest: OffsetFetchRequest::default()
-            .with_groups(vec![OffsetFetchRequestGroup::default()
-                .with_group_id(group())
-                .with_topics(Some(vec![OffsetFetchRequestTopics::default()
-                    .with_name(topic())
-                    .with_partition_indexes(vec![0])]))]);
+        OffsetFetchRequest: OffsetFetchRequest {
+                groups: vec![OffsetFetchRequestGroup {
+                    group_id: "g".into(),
+                    topics: Some(vec![OffsetFetchRequestTopic {
+                        name: topic(), topic_id: id_of_t(), partition_indexes: vec![0] }]),
+                    ..Default::default() }],
+                ..Default::default() };
             ["DESCRIBE group g", "DESCRIBE topic t"] => [GroupAuthorizationFailed];
         FindCoordinatorRequest: FindCoordinatorRequest::default()
             .with_coordinator_keys(vec![text("g")]);
@@ -302,7 +311,7 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
             ["CREATE_TOKENS user User:bob"] => [DelegationTokenAuthorizationFailed];
         DescribeDelegationTokenRequest: DescribeDelegationTokenRequest::default().with_owners(None);
             ["DESCRIBE delegation token k"] => [] or ["DESCRIBE_TOKENS user User:bob"];
-        DeleteGroupsRequest: DeleteGroupsRequest::default().with_groups_names(vec![group()]);
+        DeleteGroupsRequest: DeleteGroupsRequest { groups_names: vec![group()] };
             ["DELETE group g"] => [GroupAuthorizationFailed];
         ElectLeadersRequest: ElectLeadersRequest::default().with_timeout_ms(1);
             ["ALTER cluster"] => [ClusterAuthorizationFailed];
@@ -380,11 +389,9 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
             ["WRITE transactional id x", "READ group g"] => [TransactionalIdAuthorizationFailed];
         EndTxnRequest: EndTxnRequest::default().with_transactional_id(text("x").into());
             ["WRITE transactional id x"] => [TransactionalIdAuthorizationFailed];
-        WriteTxnMarkersRequest: WriteTxnMarkersRequest::default()
-            .with_markers(vec![write_txn_markers_request::WritableTxnMarker::default()
-                .with_topics(vec![write_txn_markers_request::WritableTxnMarkerTopic::default()
-                    .with_name(topic())
-                    .with_partition_indexes(vec![0])])]);
+        WriteTxnMarkersRequest: WriteTxnMarkersRequest { markers: vec![WritableTxnMarker {
+                topics: vec![WritableTxnMarkerTopic { name: "t".into(), partition_indexes: vec![0] }],
+                ..Default::default() }] };
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed] or ["ALTER cluster"];
         InitializeShareGroupStateRequest: InitializeState::to_message(&[InitializeState {
                 key: share_partition(), state_epoch: 1, start_offset: 0 }]);
@@ -400,12 +407,12 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
         ReadShareGroupStateSummaryRequest: ReadSummary::to_message(&[ReadSummary(share_partition())]);
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
-        TxnOffsetCommitRequest: TxnOffsetCommitRequest::default()
-            .with_transactional_id(text("x").into())
-            .with_group_id(group())
-            .with_topics(vec![txn_offset_commit_request::TxnOffsetCommitRequestTopic::default()
-                .with_name(topic())
-                .with_partitions(vec![Default::default()])]);
+        TxnOffsetCommitRequest: TxnOffsetCommitRequest {
+                transactional_id: "x".into(),
+                group_id: "g".into(),
+                topics: vec![TxnOffsetCommitRequestTopic {
+                    name: topic(), topic_id: id_of_t(), partitions: vec![Default::default()] }],
+                ..Default::default() };
             ["WRITE transactional id x", "READ group g", "READ topic t"] => [TransactionalIdAuthorizationFailed];
         DescribeTransactionsRequest: DescribeTransactionsRequest::default()
             .with_transactional_ids(vec![text("x").into()]);

@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use crate::base::{NodeId, Uuid};
 use crate::client::ControllerChannel;
 use crate::config::Membership;
+use crate::config::SecurityProtocol;
 use crate::config::options::Options;
 use crate::coordinator::dead_letters::DeadLetterWriter;
 use crate::coordinator::group::GroupMachine;
@@ -31,6 +32,7 @@ use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
 use crate::security::audit::Requester;
 use crate::security::authorizer::Authorizer;
+use crate::security::principal::Principal;
 use crate::security::quota::clients::ClientRates;
 use crate::security::session::Session;
 use crate::security::tls::TlsListeners;
@@ -152,6 +154,14 @@ impl From<RequestContext> for NodeContext {
 }
 
 impl NodeContext {
+    /// Whether the listener requires a login with SASL, which the client has not completed.
+    pub(super) fn awaits_login(&self) -> bool {
+        let endpoints = &self.node.options.startup_config().endpoints;
+        let protocol = endpoints.protocol(&self.session.listener);
+        self.session.principal == Principal::ANONYMOUS
+            && protocol.is_some_and(SecurityProtocol::uses_sasl)
+    }
+
     pub(crate) fn image(&self) -> &MetadataImage {
         &self.metadata.image
     }

@@ -18,7 +18,6 @@ use super::text::to_str_bytes;
 use super::throttle::ClientThrottle;
 use super::versions;
 use super::workers::{BrokerHandles, WorkerServices};
-use crate::config::SecurityProtocol;
 use crate::net::{CloseConnection, EncodedReply, Received, Replies};
 use crate::os::per_worker::WorkerRef;
 use crate::protocol::header::{self, RequestPrefix};
@@ -26,7 +25,6 @@ use crate::protocol::simple_fetch::{FETCH_KEY, SimpleFetch};
 use crate::protocol::simple_produce::{PRODUCE_KEY, ProduceTarget};
 use crate::quorum::PublishedImage;
 use crate::security::acl::{Operation, Resource};
-use crate::security::principal::Principal;
 use crate::security::session::Session;
 
 pub(super) fn call_broker(
@@ -252,13 +250,7 @@ fn client_throttle(ctx: &NodeContext, api: &Api) -> Option<Arc<ClientThrottle>> 
     let limits = ctx.image().quotas.of_clients()?;
     let (session, client_id) = (&ctx.session, ctx.client_id.as_deref().unwrap_or_default());
     // Before a login, all clients have one name, and strangers must not use up its quota.
-    let endpoints = &ctx.node.options.startup_config().endpoints;
-    if api.key == API_VERSIONS_KEY
-        && session.principal == Principal::ANONYMOUS
-        && endpoints
-            .protocol(&session.listener)
-            .is_some_and(SecurityProtocol::uses_sasl)
-    {
+    if api.key == API_VERSIONS_KEY && ctx.awaits_login() {
         return None;
     }
     let rates = &ctx.node.client_rates;

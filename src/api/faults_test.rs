@@ -270,6 +270,25 @@ async fn an_error_hits_one_topic_group_or_transaction_of_a_request() {
     story.fails_one(GROUP, 1, &new!(IncrementalAlterConfigsRequest { resources: resources })).await;
 }
 
+#[tokio::test]
+#[rustfmt::skip]
+async fn an_error_hits_one_partition_of_a_topic_that_is_named_by_its_id() {
+    use crate::protocol::newer::offsets::{
+        OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetFetchRequest,
+        OffsetFetchRequestGroup, OffsetFetchRequestTopic, TxnOffsetCommitRequest,
+        TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+    };
+    let story = Story::new().await;
+    let ids = [id_of_t(), crate::coordinator::testkit::topic_id(2)];
+    let topics = ids.map(|id| new!(OffsetCommitRequestTopic { topic_id: id, partitions: two!(OffsetCommitRequestPartition { partition_index }) }));
+    story.fails_one(PARTITION, 10, &new!(OffsetCommitRequest { group_id: "g".into(), topics: topics.into() })).await;
+    let topics = ids.map(|id| new!(TxnOffsetCommitRequestTopic { topic_id: id, partitions: two!(TxnOffsetCommitRequestPartition { partition_index }) }));
+    story.fails_one(PARTITION, 6, &new!(TxnOffsetCommitRequest { topics: topics.into() })).await;
+    let topics = ids.map(|id| new!(OffsetFetchRequestTopic { topic_id: id, partition_indexes: vec![0, 1] }));
+    let group = new!(OffsetFetchRequestGroup { group_id: "g".into(), topics: Some(topics.into()) });
+    story.fails_one(PARTITION, 10, &new!(OffsetFetchRequest { groups: vec![group] })).await;
+}
+
 /// Requests the partitions 0 and 1 of `t` and `u` for the group `t`, and since v8 also for `u`.
 #[rustfmt::skip]
 fn offset_fetch(version: i16) -> OffsetFetchRequest {

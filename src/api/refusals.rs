@@ -1,16 +1,16 @@
 //! The refusals of requests whose response has one error code, and perhaps a message, for all.
 
 use kafka_protocol::messages::{
-    AddOffsetsToTxnRequest, AddRaftVoterRequest, AllocateProducerIdsRequest, AlterPartitionRequest,
-    AlterShareGroupOffsetsRequest, ApiVersionsRequest, AssignReplicasToDirsRequest,
-    BrokerHeartbeatRequest, BrokerRegistrationRequest, ConsumerGroupHeartbeatRequest,
-    ControllerRegistrationRequest, DeleteShareGroupOffsetsRequest, DescribeAclsRequest,
-    DescribeClusterRequest, DescribeDelegationTokenRequest, EndTxnRequest, EnvelopeRequest,
-    ExpireDelegationTokenRequest, FetchSnapshotRequest, GetTelemetrySubscriptionsRequest,
-    HeartbeatRequest, LeaveGroupRequest, ListConfigResourcesRequest, ListGroupsRequest,
-    ListTransactionsRequest, OffsetDeleteRequest, PushTelemetryRequest, RemoveRaftVoterRequest,
-    RenewDelegationTokenRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
-    ShareGroupHeartbeatRequest, SyncGroupRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
+    AddOffsetsToTxnRequest, AllocateProducerIdsRequest, AlterPartitionRequest,
+    AlterShareGroupOffsetsRequest, AssignReplicasToDirsRequest, BrokerHeartbeatRequest,
+    BrokerRegistrationRequest, ConsumerGroupHeartbeatRequest, ControllerRegistrationRequest,
+    DeleteShareGroupOffsetsRequest, DescribeAclsRequest, DescribeClusterRequest,
+    DescribeDelegationTokenRequest, EndTxnRequest, EnvelopeRequest, ExpireDelegationTokenRequest,
+    FetchSnapshotRequest, GetTelemetrySubscriptionsRequest, HeartbeatRequest, LeaveGroupRequest,
+    ListConfigResourcesRequest, ListGroupsRequest, ListTransactionsRequest, OffsetDeleteRequest,
+    PushTelemetryRequest, RemoveRaftVoterRequest, RenewDelegationTokenRequest,
+    SaslAuthenticateRequest, SaslHandshakeRequest, ShareGroupHeartbeatRequest, SyncGroupRequest,
+    UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
 use kafka_protocol::protocol::Request;
 
@@ -34,11 +34,9 @@ macro_rules! refusals {
 
 refusals! {
     AddOffsetsToTxnRequest;
-    AddRaftVoterRequest with error_message;
     AllocateProducerIdsRequest;
     AlterPartitionRequest;
     AlterShareGroupOffsetsRequest with error_message;
-    ApiVersionsRequest;
     AssignReplicasToDirsRequest;
     BrokerHeartbeatRequest;
     BrokerRegistrationRequest;

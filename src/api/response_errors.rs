@@ -1,10 +1,17 @@
 //! Where each response has its error codes, so that metrics can count them.
 
-use kafka_protocol::messages;
+// The imports by name replace the responses of which the crate lacks a version.
+use kafka_protocol::messages::*;
 
 use crate::protocol::fetch::FetchResponseFrame;
+use crate::protocol::newer::add_voter::AddRaftVoterResponse;
+use crate::protocol::newer::api_versions::ApiVersionsResponse;
+use crate::protocol::newer::delete_groups::DeleteGroupsResponse;
+use crate::protocol::newer::list_offsets::ListOffsetsResponse;
+use crate::protocol::newer::offsets::TxnOffsetCommitResponse;
 use crate::protocol::newer::share_acknowledge::ShareAcknowledgeResponse;
 use crate::protocol::newer::share_offsets::DescribeShareGroupOffsetsResponse;
+use crate::protocol::newer::txn_markers::WriteTxnMarkersResponse;
 use crate::protocol::produce::ProduceResponseFrame;
 use crate::protocol::share_fetch_frame::ShareFetchFrame;
 use crate::protocol::simple_fetch::SimpleFetchResponse;
@@ -32,7 +39,7 @@ macro_rules! visit_path {
 
 macro_rules! error_paths {
     ($($response:ident: $($($field:ident).+),+;)+) => { $(
-        impl ResponseErrors for messages::$response {
+        impl ResponseErrors for $response {
             fn visit_errors(&self, visit: &mut dyn FnMut(i16)) {
                 $(visit_path!(visit, self, $($field)+);)+
             }

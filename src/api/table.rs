@@ -3,15 +3,14 @@
 use std::sync::Arc;
 
 use kafka_protocol::messages::{
-    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddRaftVoterRequest,
-    AllocateProducerIdsRequest, AlterClientQuotasRequest, AlterConfigsRequest,
-    AlterPartitionReassignmentsRequest, AlterPartitionRequest, AlterReplicaLogDirsRequest,
-    AlterShareGroupOffsetsRequest, AlterUserScramCredentialsRequest, ApiVersionsRequest,
-    ApiVersionsResponse, AssignReplicasToDirsRequest, BrokerHeartbeatRequest,
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AllocateProducerIdsRequest,
+    AlterClientQuotasRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest,
+    AlterPartitionRequest, AlterReplicaLogDirsRequest, AlterShareGroupOffsetsRequest,
+    AlterUserScramCredentialsRequest, AssignReplicasToDirsRequest, BrokerHeartbeatRequest,
     BrokerRegistrationRequest, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest,
     ControllerRegistrationRequest, CreateAclsRequest, CreateDelegationTokenRequest,
-    CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest,
-    DeleteRecordsRequest, DeleteShareGroupOffsetsRequest, DeleteTopicsRequest, DescribeAclsRequest,
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteRecordsRequest,
+    DeleteShareGroupOffsetsRequest, DeleteTopicsRequest, DescribeAclsRequest,
     DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest,
     DescribeDelegationTokenRequest, DescribeGroupsRequest, DescribeLogDirsRequest,
     DescribeProducersRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest,
@@ -19,13 +18,12 @@ use kafka_protocol::messages::{
     EndTxnRequest, EnvelopeRequest, EnvelopeResponse, ExpireDelegationTokenRequest, FetchRequest,
     FetchSnapshotRequest, FindCoordinatorRequest, GetTelemetrySubscriptionsRequest,
     HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest,
-    LeaveGroupRequest, ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest,
+    LeaveGroupRequest, ListConfigResourcesRequest, ListGroupsRequest,
     ListPartitionReassignmentsRequest, ListTransactionsRequest, MetadataRequest,
-    OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
-    ProduceRequest, PushTelemetryRequest, RemoveRaftVoterRequest, RenewDelegationTokenRequest,
-    SaslAuthenticateRequest, SaslHandshakeRequest, ShareGroupDescribeRequest,
-    ShareGroupHeartbeatRequest, SyncGroupRequest, TxnOffsetCommitRequest, UnregisterBrokerRequest,
-    UpdateFeaturesRequest, WriteTxnMarkersRequest,
+    OffsetDeleteRequest, OffsetForLeaderEpochRequest, ProduceRequest, PushTelemetryRequest,
+    RemoveRaftVoterRequest, RenewDelegationTokenRequest, SaslAuthenticateRequest,
+    SaslHandshakeRequest, ShareGroupDescribeRequest, ShareGroupHeartbeatRequest, SyncGroupRequest,
+    UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
 use kafka_protocol::messages::{
     DeleteShareGroupStateRequest, InitializeShareGroupStateRequest, ReadShareGroupStateRequest,
@@ -44,12 +42,20 @@ use crate::coordinator::share_state::{
     DeleteState, InitializeState, ReadState, ReadSummary, WriteState,
 };
 use crate::protocol::error::Refusal;
+use crate::protocol::newer::add_voter::AddRaftVoterRequest;
+use crate::protocol::newer::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use crate::protocol::newer::delete_groups::DeleteGroupsRequest;
+use crate::protocol::newer::list_offsets::ListOffsetsRequest;
+use crate::protocol::newer::offsets::{
+    OffsetCommitRequest, OffsetFetchRequest, TxnOffsetCommitRequest,
+};
 use crate::protocol::newer::share_acknowledge::ShareAcknowledgeRequest;
 use crate::protocol::newer::share_fetch::ShareFetchRequest;
 use crate::protocol::newer::share_offsets::DescribeShareGroupOffsetsRequest;
 use crate::protocol::newer::share_state::{
     ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
 };
+use crate::protocol::newer::txn_markers::WriteTxnMarkersRequest;
 use crate::protocol::voter::VoterMessageRequest;
 
 macro_rules! apis {
@@ -169,10 +175,10 @@ apis! {
     // request                          key versions               roles; handlers
     ProduceRequest                       0 [3..=13, listed from 0] Broker pipelined; data::produce::produce;
     FetchRequest                         1 [4..=18]                Both pipelined_if_small; data::fetch::fetch, cluster::metadata_log::fetch;
-    ListOffsetsRequest                   2 [1..=10]                Broker; data::list_offsets::list_offsets;
+    ListOffsetsRequest                   2 [1..=11]                Broker; data::list_offsets::list_offsets;
     MetadataRequest                      3 [0..=13]                Broker; cluster::metadata::metadata;
-    OffsetCommitRequest                  8 [2..=9]                 Broker; groups::offsets::commit;
-    OffsetFetchRequest                   9 [1..=9]                 Broker; groups::offsets::fetch;
+    OffsetCommitRequest                  8 [2..=10]                Broker; groups::offsets::commit;
+    OffsetFetchRequest                   9 [1..=10]                Broker; groups::offset_fetch::fetch;
     FindCoordinatorRequest              10 [0..=6]                 Broker; groups::find_coordinator::find;
     JoinGroupRequest                    11 [0..=9]                 Broker; groups::classic::join;
     HeartbeatRequest                    12 [0..=4]                 Broker; groups::classic::heartbeat;
@@ -181,7 +187,7 @@ apis! {
     DescribeGroupsRequest               15 [0..=6]                 Broker; groups::classic::describe;
     ListGroupsRequest                   16 [0..=5]                 Broker; groups::classic::list;
     SaslHandshakeRequest                17 [0..=1]                 Both; security::sasl::handshake;
-    ApiVersionsRequest                  18 [0..=4]                 Both; api_versions;
+    ApiVersionsRequest                  18 [0..=5]                 Both; api_versions;
     CreateTopicsRequest                 19 [2..=7]                 Forwarded; forward::forward_timed::<CreateTopicsRequest>, admin::topics::create;
     DeleteTopicsRequest                 20 [1..=6]                 Forwarded; forward::forward_timed::<DeleteTopicsRequest>, admin::topics::delete;
     DeleteRecordsRequest                21 [0..=2]                 Broker; admin::records::delete;
@@ -190,8 +196,8 @@ apis! {
     AddPartitionsToTxnRequest           24 [0..=5]                 Broker; transactions::lifecycle::add_partitions;
     AddOffsetsToTxnRequest              25 [0..=4]                 Broker; transactions::lifecycle::add_offsets;
     EndTxnRequest                       26 [0..=5]                 Broker; transactions::lifecycle::end;
-    WriteTxnMarkersRequest              27 [1..=1]                 Broker; transactions::lifecycle::write_markers;
-    TxnOffsetCommitRequest              28 [0..=5]                 Broker; transactions::offsets::commit;
+    WriteTxnMarkersRequest              27 [1..=2]                 Broker; transactions::lifecycle::write_markers;
+    TxnOffsetCommitRequest              28 [0..=6]                 Broker; transactions::offsets::commit;
     DescribeAclsRequest                 29 [1..=3]                 Both; security::acls::describe;
     CreateAclsRequest                   30 [1..=3]                 Forwarded; security::acls::forward::<CreateAclsRequest>, security::acls::create;
     DeleteAclsRequest                   31 [1..=3]                 Forwarded; security::acls::forward::<DeleteAclsRequest>, security::acls::delete;
@@ -205,7 +211,7 @@ apis! {
     RenewDelegationTokenRequest         39 [1..=2]                  Forwarded; security::tokens::forward_renew, security::tokens::renew;
     ExpireDelegationTokenRequest        40 [1..=2]                  Forwarded; security::tokens::forward_expire, security::tokens::expire;
     DescribeDelegationTokenRequest      41 [1..=3]                  Both; security::tokens::describe;
-    DeleteGroupsRequest                 42 [0..=2]                 Broker; groups::classic::delete;
+    DeleteGroupsRequest                 42 [0..=3]                 Broker; groups::classic::delete;
     ElectLeadersRequest                 43 [0..=2]                 Forwarded; admin::elections::elect;
     IncrementalAlterConfigsRequest      44 [0..=1]                 Forwarded; admin::config_changes::forward_incremental_alter, admin::config_changes::incremental_alter;
     AlterPartitionReassignmentsRequest  45 [0..=1]                 Forwarded; admin::reassignments::alter;
@@ -240,7 +246,7 @@ apis! {
     ShareGroupDescribeRequest           77 [1..=1]                 Broker; groups::share::describe;
     ShareFetchRequest                   78 [1..=2]                 Broker; data::share::fetch::share_fetch;
     ShareAcknowledgeRequest             79 [1..=2]                 Broker; data::share::acknowledge::share_acknowledge;
-    AddRaftVoterRequest                 80 [0..=0]                 Forwarded; cluster::voters::add_voter;
+    AddRaftVoterRequest                 80 [0..=1]                 Forwarded; cluster::voters::forward_add_voter, cluster::voters::add_voter;
     RemoveRaftVoterRequest              81 [0..=0]                 Forwarded; cluster::voters::remove_voter;
     InitializeShareGroupStateRequest    83 [0..=0]                 Broker; groups::share_state::serve::<InitializeState>;
     ReadShareGroupStateRequest          84 [0..=0]                 Broker; groups::share_state::serve::<ReadState>;

@@ -5,14 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::messages::{
-    AddOffsetsToTxnResponse, AddPartitionsToTxnResponse, AddRaftVoterResponse,
-    AllocateProducerIdsResponse, AlterConfigsResponse, AlterPartitionReassignmentsResponse,
-    AlterPartitionResponse, AlterReplicaLogDirsResponse, AlterShareGroupOffsetsResponse,
-    AlterUserScramCredentialsResponse, ApiVersionsResponse, AssignReplicasToDirsResponse,
-    BrokerHeartbeatResponse, BrokerRegistrationResponse, ConsumerGroupDescribeResponse,
-    ConsumerGroupHeartbeatResponse, ControllerRegistrationResponse, CreateAclsResponse,
-    CreateDelegationTokenResponse, CreatePartitionsResponse, CreateTopicsResponse,
-    DeleteAclsResponse, DeleteGroupsResponse, DeleteRecordsResponse,
+    AddOffsetsToTxnResponse, AddPartitionsToTxnResponse, AllocateProducerIdsResponse,
+    AlterConfigsResponse, AlterPartitionReassignmentsResponse, AlterPartitionResponse,
+    AlterReplicaLogDirsResponse, AlterShareGroupOffsetsResponse, AlterUserScramCredentialsResponse,
+    AssignReplicasToDirsResponse, BrokerHeartbeatResponse, BrokerRegistrationResponse,
+    ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatResponse, ControllerRegistrationResponse,
+    CreateAclsResponse, CreateDelegationTokenResponse, CreatePartitionsResponse,
+    CreateTopicsResponse, DeleteAclsResponse, DeleteRecordsResponse,
     DeleteShareGroupOffsetsResponse, DeleteTopicsResponse, DescribeAclsResponse,
     DescribeClientQuotasResponse, DescribeClusterResponse, DescribeConfigsResponse,
     DescribeDelegationTokenResponse, DescribeGroupsResponse, DescribeLogDirsResponse,
@@ -21,13 +20,13 @@ use kafka_protocol::messages::{
     EndTxnResponse, EnvelopeResponse, ExpireDelegationTokenResponse, FetchResponse,
     FetchSnapshotResponse, FindCoordinatorResponse, GetTelemetrySubscriptionsResponse,
     HeartbeatResponse, IncrementalAlterConfigsResponse, InitProducerIdResponse, JoinGroupResponse,
-    LeaveGroupResponse, ListConfigResourcesResponse, ListGroupsResponse, ListOffsetsResponse,
+    LeaveGroupResponse, ListConfigResourcesResponse, ListGroupsResponse,
     ListPartitionReassignmentsResponse, ListTransactionsResponse, MetadataResponse,
     OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse, OffsetForLeaderEpochResponse,
     PushTelemetryResponse, RemoveRaftVoterResponse, RenewDelegationTokenResponse,
     SaslAuthenticateResponse, SaslHandshakeResponse, ShareGroupDescribeResponse,
-    ShareGroupHeartbeatResponse, SyncGroupResponse, TxnOffsetCommitResponse,
-    UnregisterBrokerResponse, UpdateFeaturesResponse, WriteTxnMarkersResponse,
+    ShareGroupHeartbeatResponse, SyncGroupResponse, UnregisterBrokerResponse,
+    UpdateFeaturesResponse,
 };
 use kafka_protocol::messages::{AlterClientQuotasResponse, ProduceRequest};
 use kafka_protocol::protocol::Request;
@@ -37,8 +36,14 @@ use tracing::debug;
 use super::summary::RequestSummary;
 use crate::os::clock;
 use crate::protocol::fetch::FetchResponseFrame;
+use crate::protocol::newer::add_voter::AddRaftVoterResponse;
+use crate::protocol::newer::api_versions::ApiVersionsResponse;
+use crate::protocol::newer::delete_groups::DeleteGroupsResponse;
+use crate::protocol::newer::list_offsets::ListOffsetsResponse;
+use crate::protocol::newer::offsets::TxnOffsetCommitResponse;
 use crate::protocol::newer::share_acknowledge::ShareAcknowledgeResponse;
 use crate::protocol::newer::share_offsets::DescribeShareGroupOffsetsResponse;
+use crate::protocol::newer::txn_markers::WriteTxnMarkersResponse;
 use crate::protocol::produce::ProduceResponseFrame;
 use crate::protocol::share_fetch_frame::ShareFetchFrame;
 use crate::protocol::simple_fetch::SimpleFetchResponse;

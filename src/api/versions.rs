@@ -1,34 +1,48 @@
-//! ApiVersions: versions 0-4.
+//! ApiVersions: versions 0-5.
 //!
 //! - A request of an unsupported version gets a response of version 0, with UNSUPPORTED_VERSION and
 //!   the supported versions, so that the client can retry (KIP-511).
 //! - v3 the name of the client's software, features (KIP-511, KIP-584) · v4 supported features
-//!   whose lowest level is 0, which older clients cannot read (KAFKA-17492)
+//!   whose lowest level is 0, which older clients cannot read (KAFKA-17492) · v5 the cluster and the node
+//!   that the client expects (KIP-1242)
 
 use std::sync::Arc;
 
 use kafka_protocol::messages::api_versions_response::{
     ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
 };
-use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use kafka_protocol::protocol::StrBytes;
+use tracing::info;
 
 use super::context::NodeContext;
 use super::definition::Api;
+use super::serve::Refuse;
 use super::state::client_metrics::cut_property;
 use super::text::to_str_bytes;
+use crate::base::NodeId;
 use crate::metadata::image::features::KRAFT_VERSION;
 use crate::metadata::support::SUPPORTED_FEATURES;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::newer::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use crate::protocol::process_check::ProcessCheck;
 use crate::protocol::tags;
 use crate::quorum::LeaderContact;
-use crate::security::session::ClientSoftware;
+use crate::security::session::{ClientSoftware, ListenerKind};
 
 /// The first version with the name of the client's software, and with features.
 const FIRST_VERSION_WITH_SOFTWARE_NAME: i16 = 3;
 /// The first version that may list supported features whose lowest level is 0.
 const FIRST_VERSION_WITH_LEVEL_ZERO: i16 = 4;
+
+impl Refuse for ApiVersionsRequest {
+    type Response = ApiVersionsResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> ApiVersionsResponse {
+        let mut response = ApiVersionsResponse::default();
+        response.error_code = refusal.code.code();
+        response
+    }
+}
 
 /// Returns the APIs and features that this broker supports.
 pub(super) fn api_versions(
@@ -39,6 +53,7 @@ pub(super) fn api_versions(
     if ctx.version >= FIRST_VERSION_WITH_SOFTWARE_NAME && !has_valid_software_name(request) {
         return Err(ErrorCode::InvalidRequest.into());
     }
+    check_receiver(ctx, request)?;
     let serves_metrics = ctx.node.serves_metrics();
     if serves_metrics && ctx.version >= FIRST_VERSION_WITH_SOFTWARE_NAME {
         ctx.session.software.get_or_init(|| {
@@ -53,12 +68,12 @@ pub(super) fn api_versions(
         .iter()
         .filter(|api| serves_metrics || !api.is_telemetry());
     let served = served.filter(|api| api.is_listed_on(ctx.session.kind));
-    let mut response = ApiVersionsResponse::default()
+    let mut response = kafka_protocol::messages::ApiVersionsResponse::default()
         .with_api_keys(served.map(to_api_version).collect())
         .with_supported_features(supported_features(ctx.version))
         .with_finalized_features(finalized_features(ctx))
         .with_finalized_features_epoch(ctx.metadata.end_offset - 1);
-    if let Some(field) = request.unknown_tagged_fields.get(&tags::PROCESS_CHECK) {
+    if let Some(field) = &request.process_check.0 {
         ctx.session.watches_exit.get_or_init(|| ());
         let own = ProcessCheck {
             incarnation_id: ctx.node.incarnation_id,
@@ -70,24 +85,44 @@ pub(super) fn api_versions(
             .unknown_tagged_fields
             .insert(tags::PROCESS_CHECK, route);
     }
-    if request
-        .unknown_tagged_fields
-        .contains_key(&tags::HAS_QUORUM)
-    {
+    if request.has_quorum.0.is_some() {
         let has_quorum = ctx.node.quorum.leader_contact() == LeaderContact::Current;
         let field = vec![u8::from(has_quorum)].into();
         response
             .unknown_tagged_fields
             .insert(tags::HAS_QUORUM, field);
     }
-    Ok(response)
+    Ok(ApiVersionsResponse(response))
+}
+
+/// Refuses a client whose metadata has led it to another cluster or node than it expects. As in
+/// Kafka, only a broker compares them, and only after a login.
+fn check_receiver(ctx: &NodeContext, request: &ApiVersionsRequest) -> Result<(), ErrorCode> {
+    let (cluster, node) = match (&request.cluster_id, request.node_id) {
+        (None, NodeId(-1)) => return Ok(()),
+        (None, _) | (_, NodeId(-1)) => return Err(ErrorCode::InvalidRequest),
+        (Some(cluster), node) => (cluster, node),
+    };
+    let is_expected = *cluster == ctx.node.cluster_id && node == ctx.node.node_id;
+    if is_expected || ctx.session.kind == ListenerKind::Controller || ctx.awaits_login() {
+        return Ok(());
+    }
+    info!(
+        listener = %ctx.session.listener,
+        peer = %ctx.session.peer,
+        expected_cluster = cut_property(cluster),
+        expected_node = node.0,
+        "a client expects another cluster or node at this address, and has to bootstrap again"
+    );
+    Err(ErrorCode::RebootstrapRequired)
 }
 
 /// The response, in version 0, to an ApiVersions request of an unsupported version.
 pub(super) fn unsupported_version_response(api_versions: &Api) -> ApiVersionsResponse {
-    ApiVersionsResponse::default()
-        .with_error_code(ErrorCode::UnsupportedVersion.code())
-        .with_api_keys(vec![to_api_version(api_versions)])
+    let mut response = ApiVersionsResponse::default();
+    response.error_code = ErrorCode::UnsupportedVersion.code();
+    response.api_keys = vec![to_api_version(api_versions)];
+    response
 }
 
 fn to_api_version(api: &Api) -> ApiVersion {

@@ -5,12 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::join_all;
-use kafka_protocol::messages::write_txn_markers_request::{
-    WritableTxnMarker, WritableTxnMarkerTopic,
-};
-use kafka_protocol::messages::{TopicName, WriteTxnMarkersRequest};
 use tracing::warn;
 
 use super::entry::Producer;
@@ -27,7 +22,9 @@ use crate::metadata::names::GROUP_METADATA_TOPIC;
 use crate::os::clock;
 use crate::os::tasks::Tasks;
 use crate::protocol::error::ErrorCode;
-use crate::protocol::tags;
+use crate::protocol::newer::txn_markers::{
+    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
+};
 use crate::replica::TransactionVerification;
 use crate::replica::fault::PartitionFault;
 use crate::replica::manager::ReplicaManager;
@@ -236,21 +233,22 @@ fn retriable_error(fault: PartitionFault) -> ErrorCode {
 }
 
 fn markers_request(marker: Marker, partitions: &[TopicPartition]) -> WriteTxnMarkersRequest {
-    let topics = by_topic(partitions).map(|topic| {
-        WritableTxnMarkerTopic::default()
-            .with_name(TopicName(topic.name.to_string().into()))
-            .with_partition_indexes(topic.partitions)
+    let topics = by_topic(partitions).map(|topic| WritableTxnMarkerTopic {
+        name: topic.name,
+        partition_indexes: topic.partitions,
     });
-    let mut entry = WritableTxnMarker::default()
-        .with_producer_id(marker.producer.id.0.into())
-        .with_producer_epoch(marker.producer.epoch)
-        .with_transaction_result(marker.commit)
-        .with_coordinator_epoch(marker.coordinator_epoch)
-        .with_topics(topics.collect());
+    let mut entry = WritableTxnMarker {
+        producer_id: marker.producer.id.0,
+        producer_epoch: marker.producer.epoch,
+        transaction_result: marker.commit,
+        coordinator_epoch: marker.coordinator_epoch,
+        topics: topics.collect(),
+        ..Default::default()
+    };
     if marker.has_next_epoch {
-        entry
-            .unknown_tagged_fields
-            .insert(tags::HAS_NEXT_EPOCH, Bytes::new());
+        entry.set_has_next_epoch();
     }
-    WriteTxnMarkersRequest::default().with_markers(vec![entry])
+    WriteTxnMarkersRequest {
+        markers: vec![entry],
+    }
 }

@@ -75,7 +75,8 @@ impl MetadataVersion {
     /// The version of ListOffsets between brokers (MetadataVersion.listOffsetRequestVersion).
     pub(crate) fn list_offsets_version(self) -> i16 {
         match self.0 {
-            25.. => 10,
+            29.. => 11,
+            25..29 => 10,
             21..25 => 9,
             9..21 => 8,
             _ => 7,

@@ -12,6 +12,8 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
+use kafka_protocol::messages::{GroupId, TopicName};
+use kafka_protocol::protocol::StrBytes;
 
 use super::inspect::{Content, Inspect};
 use super::text;
@@ -43,6 +45,10 @@ pub(crate) enum Malformed {
 pub(crate) struct Limits {
     /// The number of elements in all arrays together. Elements of one byte do not count.
     pub(crate) elements: usize,
+    /// The number of elements in one array.
+    pub(crate) array_elements: usize,
+    /// The number of fields in one tagged section.
+    pub(crate) tags: u32,
     /// The length of a string after its malformed bytes are replaced.
     pub(crate) string_bytes: usize,
 }
@@ -93,6 +99,8 @@ impl<'a> Reader<'a> {
             flexible,
             limits: Limits {
                 elements: usize::MAX,
+                array_elements: usize::MAX,
+                tags: u32::MAX,
                 string_bytes: usize::MAX,
             },
         }
@@ -149,7 +157,11 @@ impl<'a> Reader<'a> {
         if !self.flexible {
             return Ok(());
         }
-        for _ in 0..self.unsigned_varint()? {
+        let count = self.unsigned_varint()?;
+        if count > self.limits.tags {
+            return Err(Malformed::TooManyFields);
+        }
+        for _ in 0..count {
             let tag = self.unsigned_varint()?;
             let size = self.unsigned_varint()? as usize;
             let input = self.take_bytes(size)?;
@@ -371,6 +383,32 @@ text_fields! {
     Arc<str>;
 }
 
+/// Names of the `kafka_protocol` crate, for requests whose responses or handlers use its types.
+macro_rules! name_fields {
+    ($($ty:ty;)*) => {$(
+        impl Field for $ty {
+            fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+                String::read(reader).map(|name| Self(StrBytes::from_string(name)))
+            }
+
+            fn write(&self, writer: &mut Writer<'_>) {
+                writer.text(Some(self.as_str()));
+            }
+        }
+
+        impl Inspect for $ty {
+            fn content(&self, _: i16) -> Content<'_> {
+                Content::Text(self.as_str())
+            }
+        }
+    )*};
+}
+
+name_fields! {
+    GroupId;
+    TopicName;
+}
+
 impl Field for Option<Bytes> {
     fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let Some(length) = reader.length(LengthWidth::Int)? else {
@@ -458,6 +496,9 @@ impl<T: Field> Field for Option<Vec<T>> {
         let Some(length) = reader.length(LengthWidth::Int)? else {
             return Ok(None);
         };
+        if length > reader.limits.array_elements {
+            return Err(Malformed::TooManyFields);
+        }
         if size_of::<T>() > 1 {
             let left = reader.limits.elements.checked_sub(length);
             reader.limits.elements = left.ok_or(Malformed::TooManyFields)?;
@@ -511,6 +552,28 @@ impl Field for RawTaggedFields {
     fn write(&self, writer: &mut Writer<'_>) {
         let fields: Vec<_> = self.0.iter().map(|(tag, b)| (*tag, b.to_vec())).collect();
         writer.tags(&fields);
+    }
+}
+
+/// The undecoded content of one tagged field; `None` if the field is absent.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct TagContent(pub(crate) Option<Bytes>);
+
+impl Field for TagContent {
+    fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let content = reader.take_bytes(reader.remaining())?;
+        Ok(Self(Some(Bytes::copy_from_slice(content))))
+    }
+
+    fn write(&self, writer: &mut Writer<'_>) {
+        let content = self.0.as_deref().unwrap_or_default();
+        writer.out.extend_from_slice(content);
+    }
+}
+
+impl Inspect for TagContent {
+    fn content(&self, version: i16) -> Content<'_> {
+        self.0.content(version)
     }
 }
 

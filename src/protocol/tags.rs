@@ -32,9 +32,8 @@ pub(crate) const HAS_QUORUM: i32 = 1001;
 /// response: the Raft index of the records, and the origin of the log.
 pub(crate) const LEADER_LOG: i32 = 1000;
 
-/// In a marker of WriteTxnMarkers, without content: the marker has the epoch of the producer's next
-/// transaction. A copy that arrives late must not end that one.
-pub(crate) const HAS_NEXT_EPOCH: i32 = 1000;
+// Tag 1000 in a marker of WriteTxnMarkers version 1, without content: the marker has the epoch of the
+// producer's next transaction. A copy that arrives late must not end that one.
 
 /// In a partition of a ListOffsets request: offsets, as 64 bits each. In the response: the timestamp
 /// of the next record at each of them, for the lag of groups. The list may end early.

@@ -6,6 +6,14 @@ use crate::wire::{Connection, raw_frame};
 
 /// The name, the key and the version of each API.
 const VERSIONS: &[(&str, i16, i16)] = &[
+    ("ListOffsets", 2, 11),
+    ("OffsetCommit", 8, 10),
+    ("OffsetFetch", 9, 10),
+    ("ApiVersions", 18, 5),
+    ("WriteTxnMarkers", 27, 2),
+    ("TxnOffsetCommit", 28, 6),
+    ("DeleteGroups", 42, 3),
+    ("AddRaftVoter", 80, 1),
     ("ShareFetch", 78, 2),
     ("ShareAcknowledge", 79, 2),
     ("WriteShareGroupState", 85, 1),

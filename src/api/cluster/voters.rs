@@ -1,17 +1,21 @@
-//! AddRaftVoter and RemoveRaftVoter: version 0 (KIP-853).
+//! AddRaftVoter: versions 0-1. RemoveRaftVoter: version 0 (KIP-853).
+//!
+//! AddRaftVoter v1 allows a response before the commit, because a controller of Kafka that adds itself
+//! fetches nothing while it waits (KIP-1186). A controller of Barnabas does not stop replicating, so
+//! the response always follows the commit.
 
 use std::sync::Arc;
 
-use kafka_protocol::messages::{
-    AddRaftVoterRequest, AddRaftVoterResponse, RemoveRaftVoterRequest, RemoveRaftVoterResponse,
-};
+use kafka_protocol::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use kafka_protocol::protocol::StrBytes;
 
+use crate::api::context::RequestContext;
 use crate::api::controller::{ControllerContext, RequestOrigin};
-use crate::api::serve::Reply;
+use crate::api::serve::{Refuse, Reply};
 use crate::base::NodeId;
 use crate::controller::requests::WriteRecords;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::newer::add_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
 use crate::protocol::records::control::VoterEndpoint;
 use crate::quorum::{ChangeOutcome, VoterChange, VoterKey};
 use crate::security::acl::Operation;
@@ -21,26 +25,49 @@ use crate::security::audit::Change;
 const QUOTED_CHARS_MAX: usize = 255;
 
 /// Kafka's message beside no error.
-fn success() -> Option<StrBytes> {
-    Some(StrBytes::from_static_str(ErrorCode::None.name()))
+const SUCCESS: &str = ErrorCode::None.name();
+
+impl Refuse for AddRaftVoterRequest {
+    type Response = AddRaftVoterResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> AddRaftVoterResponse {
+        AddRaftVoterResponse {
+            error_code: refusal.code.code(),
+            error_message: Some(refusal.message_or_default().to_owned()),
+            ..Default::default()
+        }
+    }
+}
+
+/// Forwards the request in the oldest version that can express it, since the controller may be older
+/// than this broker.
+pub(in crate::api) async fn forward_add_voter(
+    ctx: RequestContext,
+    request: Arc<AddRaftVoterRequest>,
+) -> Result<Reply<AddRaftVoterResponse>, Refusal> {
+    let version = i16::from(!request.ack_when_committed);
+    Ok(ctx.forward(&*request, version).await?.into())
 }
 
 pub(in crate::api) async fn add_voter(
     ctx: ControllerContext,
     request: Arc<AddRaftVoterRequest>,
 ) -> Result<Reply<AddRaftVoterResponse>, Refusal> {
-    check_request(&ctx, request.cluster_id.as_ref())?;
+    check_request(&ctx, request.cluster_id.as_deref())?;
     let endpoints = request.listeners.iter().map(|listener| VoterEndpoint {
         name: listener.name.to_uppercase(),
-        host: listener.host.to_string(),
+        host: listener.host.clone(),
         port: listener.port,
     });
     let voter = VoterKey {
-        id: NodeId(request.voter_id),
-        directory: request.voter_directory_id.into(),
+        id: request.voter_id,
+        directory: request.voter_directory_id,
     };
     change_voters(&ctx, &VoterChange::Add(voter, endpoints.collect())).await?;
-    let response = AddRaftVoterResponse::default().with_error_message(success());
+    let response = AddRaftVoterResponse {
+        error_message: Some(SUCCESS.to_owned()),
+        ..Default::default()
+    };
     Ok(response.into())
 }
 
@@ -48,14 +75,15 @@ pub(in crate::api) async fn remove_voter(
     ctx: ControllerContext,
     request: Arc<RemoveRaftVoterRequest>,
 ) -> Result<Reply<RemoveRaftVoterResponse>, Refusal> {
-    check_request(&ctx, request.cluster_id.as_ref())?;
+    check_request(&ctx, request.cluster_id.as_deref())?;
     let voter = VoterKey {
         id: NodeId(request.voter_id),
         directory: request.voter_directory_id.into(),
     };
     let response = match change_voters(&ctx, &VoterChange::Remove(voter)).await? {
         ChangeOutcome::Committed => {
-            RemoveRaftVoterResponse::default().with_error_message(success())
+            let message = StrBytes::from_static_str(SUCCESS);
+            RemoveRaftVoterResponse::default().with_error_message(Some(message))
         }
         // Java's client would never ask again after a description of the quorum during the election.
         ChangeOutcome::HandedOver if matches!(ctx.origin, RequestOrigin::Connection) => {
@@ -67,10 +95,10 @@ pub(in crate::api) async fn remove_voter(
     Ok(response.into())
 }
 
-fn check_request(ctx: &ControllerContext, cluster_id: Option<&StrBytes>) -> Result<(), Refusal> {
+fn check_request(ctx: &ControllerContext, cluster_id: Option<&str>) -> Result<(), Refusal> {
     ctx.authorize_on_cluster(Operation::Alter)?;
     let own = &ctx.node.cluster_id;
-    let Some(given) = cluster_id.filter(|id| id.as_str() != own) else {
+    let Some(given) = cluster_id.filter(|id| id != own) else {
         return Ok(());
     };
     let given: String = given.chars().take(QUOTED_CHARS_MAX).collect();

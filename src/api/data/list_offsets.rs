@@ -1,8 +1,8 @@
-//! ListOffsets: versions 1-10. OffsetForLeaderEpoch: versions 2-4.
+//! ListOffsets: versions 1-11. OffsetForLeaderEpoch: versions 2-4.
 //!
 //! - ListOffsets: v4 leader epochs (KIP-320) · v5 OFFSET_NOT_AVAILABLE (KIP-207) · v7 the record
 //!   with the highest timestamp (KIP-734) · v8 earliest local offset (KIP-405) · v9 latest tiered
-//!   offset (KIP-1005)
+//!   offset (KIP-1005) · v11 earliest offset that is not uploaded yet (KIP-1023)
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,10 +17,7 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::OffsetForLeaderPa
 use kafka_protocol::messages::offset_for_leader_epoch_response::{
     EpochEndOffset, OffsetForLeaderTopicResult,
 };
-use kafka_protocol::messages::{
-    ListOffsetsRequest, ListOffsetsResponse, OffsetForLeaderEpochRequest,
-    OffsetForLeaderEpochResponse,
-};
+use kafka_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 
 use crate::api::context::RequestContext;
 use crate::api::errors::partition_error;
@@ -29,6 +26,7 @@ use crate::base::LeaderEpoch;
 use crate::log::leader_epochs::EpochEnd;
 use crate::os::clock;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::newer::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use crate::protocol::tags::{self, RECORD_TIMESTAMPS, RECORD_TIMESTAMPS_MAX};
 use crate::replica::partition::{FetchIsolation, Partition};
 use crate::security::acl::{Operation, Resource};
@@ -39,6 +37,7 @@ const EARLIEST_TIMESTAMP: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
 const EARLIEST_LOCAL_TIMESTAMP: i64 = -4;
 const LATEST_TIERED_TIMESTAMP: i64 = -5;
+const EARLIEST_PENDING_UPLOAD_TIMESTAMP: i64 = -6;
 
 /// The replica ids of consumers and of debugging tools. The latter may read from any replica.
 const CONSUMER_REPLICA_ID: i32 = -1;
@@ -51,6 +50,7 @@ fn first_version_for_timestamp(timestamp: i64) -> Option<i16> {
         MAX_TIMESTAMP => Some(7),
         EARLIEST_LOCAL_TIMESTAMP => Some(8),
         LATEST_TIERED_TIMESTAMP => Some(9),
+        EARLIEST_PENDING_UPLOAD_TIMESTAMP => Some(11),
         _ => None,
     }
 }
@@ -61,7 +61,9 @@ impl Refuse for ListOffsetsRequest {
     fn refuse(&self, version: i16, refusal: &Refusal) -> ListOffsetsResponse {
         let topics = self.topics.iter();
         let topics = topics.map(|topic| refused_topic(version, topic, refusal.code));
-        ListOffsetsResponse::default().with_topics(topics.collect())
+        let mut response = ListOffsetsResponse::default();
+        response.topics = topics.collect();
+        response
     }
 }
 
@@ -208,7 +210,7 @@ async fn find_offset(
                 leader_epoch: epoch.map_or(-1, |epoch| epoch.0),
             })
         }
-        LATEST_TIERED_TIMESTAMP => Ok(NO_OFFSET),
+        LATEST_TIERED_TIMESTAMP | EARLIEST_PENDING_UPLOAD_TIMESTAMP => Ok(NO_OFFSET),
         timestamp => match find_offset_by_time(&partition, timestamp, upper).await? {
             FoundOffset { offset: -1, .. } if is_end_unknown => Err(not_available),
             found => Ok(found),

@@ -1,11 +1,8 @@
 //! The parts of each API's requests, and the place of an error in its response. `Refuse` builds the
 //! errors, so they have the fields that the broker's own errors have.
 
-use kafka_protocol::messages::{
-    self, AddPartitionsToTxnRequest, AlterPartitionReassignmentsRequest,
-    AlterReplicaLogDirsRequest, DeleteTopicsRequest, ElectLeadersRequest, FindCoordinatorRequest,
-    ProduceRequest, TransactionalId,
-};
+// The imports by name replace the requests of which the crate lacks a version.
+use kafka_protocol::messages::*;
 
 use super::injection::{
     Failure, Injectable, Injection, Keep, divide, merge_topics, refuse_parts, retain_partitions,
@@ -17,13 +14,18 @@ use crate::api::context::RequestContext;
 use crate::api::serve::Refuse;
 use crate::metadata::image::configs::ResourceType;
 use crate::protocol::error::ErrorCode;
+use crate::protocol::newer::add_voter::AddRaftVoterRequest;
+use crate::protocol::newer::api_versions::ApiVersionsRequest;
+use crate::protocol::newer::delete_groups::DeleteGroupsRequest;
+use crate::protocol::newer::list_offsets::ListOffsetsRequest;
+use crate::protocol::newer::offsets::{OffsetCommitRequest, TxnOffsetCommitRequest};
 
 const TRANSACTION: Field = Field::TransactionalId;
 
 /// Requests that fail as a whole, with the one part that some of them have.
 macro_rules! whole {
     ($($request:ident $([$($field:expr),+] |$it:ident| $part:expr)?;)+) => { $(
-        impl Injectable for messages::$request { $(
+        impl Injectable for $request { $(
             const PARTS: PartKinds = &[&[$($field),+]];
 
             fn retain_parts(&mut self, _: &RequestContext, keep: Keep<'_>) {
@@ -75,7 +77,7 @@ whole! {
 /// Requests with a list whose items have one result each.
 macro_rules! by_item {
     ($($request:ident $kinds:expr, $list:ident => $results:ident, $part:expr;)+) => { $(
-        impl Injectable for messages::$request {
+        impl Injectable for $request {
             const PARTS: PartKinds = $kinds;
 
             fn retain_parts(&mut self, _: &RequestContext, keep: Keep<'_>) {
@@ -111,28 +113,30 @@ by_item! {
 }
 
 /// Requests with `topics`, whose partitions have one result each. A row has the part above the
-/// topics, the field with a topic's name, and the field with its partitions.
+/// topics, the fields with a topic's name and perhaps its id, and the field with its partitions.
 macro_rules! by_partition {
+    (@id $topic:ident) => { uuid::Uuid::nil() };
+    (@id $topic:ident $id:ident) => { $topic.$id.into() };
     ($($request:ident [$($field:expr),*] |$it:pat_param| $above:expr,
-       $name:ident, $partitions:ident $index:expr;)+) => { $(
-        impl Injectable for messages::$request {
+       $name:ident $(or $id:ident)?, $partitions:ident $index:expr;)+) => { $(
+        impl Injectable for $request {
             const PARTS: PartKinds = &[&[$($field,)* Topic, Partition]];
 
-            fn retain_parts(&mut self, _: &RequestContext, keep: Keep<'_>) {
+            fn retain_parts(&mut self, ctx: &RequestContext, keep: Keep<'_>) {
                 let $it = &*self;
                 let above = $above;
                 self.topics.retain_mut(|topic| {
-                    let part = above.with_topic(&topic.$name);
+                    let part = topic_part(ctx, &above, by_partition!(@id topic $($id)?), &topic.$name);
                     retain_partitions(part, &mut topic.$partitions, $index, keep)
                 });
             }
 
             fn inject(self, ctx: &RequestContext, failure: &Failure) -> Injection<Self> {
-                refuse_parts(self, ctx, failure, |served, refused| {
+                refuse_parts(self, ctx, failure, |served, mut refused| {
                     merge_topics(
                         &mut served.topics,
-                        refused.topics,
-                        |topic| topic.$name.clone(),
+                        std::mem::take(&mut refused.topics),
+                        |topic| (topic.$name.clone(), $(topic.$id)?),
                         |topic| &mut topic.partitions,
                     )
                 })
@@ -146,11 +150,11 @@ by_partition! {
     DescribeProducersRequest [] |_| Part::default(), name, partition_indexes |index| *index;
     ListOffsetsRequest [] |_| Part::default(), name, partitions |it| it.partition_index;
     OffsetCommitRequest [Group] |it| Part::of_group(&it.group_id),
-        name, partitions |it| it.partition_index;
+        name or topic_id, partitions |it| it.partition_index;
     OffsetForLeaderEpochRequest [] |_| Part::default(), topic, partitions |it| it.partition;
     TxnOffsetCommitRequest [TRANSACTION, Group]
         |it| Part::of_transaction(&it.transactional_id).with_group(&it.group_id),
-        name, partitions |it| it.partition_index;
+        name or topic_id, partitions |it| it.partition_index;
 }
 
 impl Injectable for ProduceRequest {

@@ -6,42 +6,40 @@ use std::collections::HashMap;
 use kafka_protocol::messages::offset_delete_response::{
     OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
-use kafka_protocol::messages::{
-    OffsetDeleteRequest, OffsetDeleteResponse, OffsetFetchRequest, OffsetFetchResponse,
-};
+use kafka_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse, OffsetFetchResponse};
 use kafka_protocol::protocol::StrBytes;
 
 use super::injection::{
-    Failure, Injectable, Injection, Keep, divide, merge_topics, retain_partitions,
+    Failure, Injectable, Injection, Keep, divide, merge_topics, retain_partitions, topic_part,
 };
 use super::selection::Field::{Group, Partition, Topic};
 use super::selection::{Part, PartKinds};
 use crate::api::context::RequestContext;
 use crate::api::serve::Refuse;
+use crate::protocol::newer::offsets::{OffsetFetchRequest, OffsetFetchRequestTopic};
 
 impl Injectable for OffsetFetchRequest {
     const PARTS: PartKinds = &[&[Group, Topic, Partition]];
 
     fn retain_parts(&mut self, ctx: &RequestContext, keep: Keep<'_>) {
-        // The topics have another type in the versions with many groups.
-        macro_rules! retain_topics {
-            ($group:expr) => {{
-                let above = Part::of_group(&$group.group_id);
-                match &mut $group.topics {
-                    Some(topics) if !topics.is_empty() => {
-                        topics.retain_mut(|topic| {
-                            let part = above.with_topic(&topic.name);
-                            retain_partitions(part, &mut topic.partition_indexes, |it| *it, keep)
-                        });
-                        !topics.is_empty()
-                    }
-                    Some(_) | None => keep(above),
+        let mut retain = |group: &str, topics: &mut Option<Vec<OffsetFetchRequestTopic>>| {
+            let above = Part::of_group(group);
+            match topics {
+                Some(topics) if !topics.is_empty() => {
+                    topics.retain_mut(|topic| {
+                        let part = topic_part(ctx, &above, topic.topic_id.into(), &topic.name);
+                        retain_partitions(part, &mut topic.partition_indexes, |it| *it, keep)
+                    });
+                    !topics.is_empty()
                 }
-            }};
-        }
+                Some(_) | None => keep(above),
+            }
+        };
         match ctx.version {
-            ..8 => drop(retain_topics!(self)),
-            8.. => self.groups.retain_mut(|group| retain_topics!(group)),
+            ..8 => drop(retain(&self.group_id, &mut self.topics)),
+            8.. => self
+                .groups
+                .retain_mut(|it| retain(&it.group_id, &mut it.topics)),
         }
     }
 
@@ -53,6 +51,7 @@ impl Injectable for OffsetFetchRequest {
         let is_for_partitions = failure.is_for_partitions() || ctx.version < 2;
         let (failure, group) = (failure.clone(), Part::of_group(&self.group_id));
         let amend = move |served: &mut OffsetFetchResponse| {
+            // The response is not encoded yet, so each known topic has its name in every version.
             macro_rules! fail_partitions {
                 ($above:expr, $topics:expr) => {{
                     let mut has_failed = false;

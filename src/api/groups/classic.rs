@@ -2,7 +2,7 @@
 //! Heartbeat: versions 0-4. LeaveGroup: versions 0-5.
 //!
 //! APIs for operators of groups: ListGroups: versions 0-5. DescribeGroups: versions 0-6.
-//! DeleteGroups: versions 0-2.
+//! DeleteGroups: versions 0-3.
 //!
 //! - JoinGroup: v1 a separate rebalance timeout · v4 new members join again with the id that they
 //!   got (KIP-394) · v5 instance ids (KIP-345) · v6 flexible · v7 protocol type and name · v8 a
@@ -12,13 +12,13 @@
 //! - ListGroups: v4 states (KIP-518) · v5 types (KIP-848)
 //! - DescribeGroups: v3 authorized operations · v4 instance ids · v5 flexible · v6
 //!   GROUP_ID_NOT_FOUND with a message (KIP-1043)
+//! - DeleteGroups: v3 an error message, which only a failed plug-in for streams groups sets in Kafka
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::describe_groups_response::{
     DescribedGroup as GroupDescription, DescribedGroupMember,
 };
@@ -27,10 +27,9 @@ use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::leave_group_response::MemberResponse;
 use kafka_protocol::messages::list_groups_response::ListedGroup as GroupListing;
 use kafka_protocol::messages::{
-    DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse,
-    GroupId, HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse,
-    LeaveGroupRequest, LeaveGroupResponse, ListGroupsRequest, ListGroupsResponse, SyncGroupRequest,
-    SyncGroupResponse,
+    DescribeGroupsRequest, DescribeGroupsResponse, GroupId, HeartbeatRequest, HeartbeatResponse,
+    JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse, ListGroupsRequest,
+    ListGroupsResponse, SyncGroupRequest, SyncGroupResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -42,6 +41,9 @@ use crate::coordinator::group::requests::{
     JoinResult, LeaveGroup, LeavingMember, ListGroups, SyncGroup, SyncResult,
 };
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::newer::delete_groups::{
+    DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
+};
 use crate::security::acl::{Operation, Resource};
 use crate::security::audit::Change;
 
@@ -350,7 +352,10 @@ impl Refuse for DeleteGroupsRequest {
     fn refuse(&self, _version: i16, refusal: &Refusal) -> DeleteGroupsResponse {
         let groups = distinct_groups(&self.groups_names).into_iter();
         let results = groups.map(|group| deletion_result(group, Err(refusal.code)));
-        DeleteGroupsResponse::default().with_results(results.collect())
+        DeleteGroupsResponse {
+            results: results.collect(),
+            ..Default::default()
+        }
     }
 }
 
@@ -381,9 +386,12 @@ pub(in crate::api) async fn delete(
         .log(changes.map(|(group, _)| Change::new("deleted a group", group.as_str())));
     let deleted = groups.into_iter().zip(deleted);
     let deleted = deleted.map(|(group, result)| deletion_result(group, result.and_then(|it| it)));
-    Ok(DeleteGroupsResponse::default()
-        .with_results(deleted.chain(refused).collect())
-        .into())
+    let results = deleted.chain(refused).collect();
+    Ok(DeleteGroupsResponse {
+        results,
+        ..Default::default()
+    }
+    .into())
 }
 
 /// Removes duplicates from a list of groups, so that each has one result.
@@ -394,7 +402,9 @@ pub(super) fn distinct_groups(groups: &[GroupId]) -> Vec<GroupId> {
 }
 
 fn deletion_result(group: GroupId, deleted: Result<(), ErrorCode>) -> DeletableGroupResult {
-    DeletableGroupResult::default()
-        .with_group_id(group)
-        .with_error_code(deleted.err().map_or(0, ErrorCode::code))
+    DeletableGroupResult {
+        group_id: group,
+        error_code: deleted.err().map_or(0, ErrorCode::code),
+        error_message: None,
+    }
 }

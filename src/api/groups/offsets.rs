@@ -1,61 +1,40 @@
-//! OffsetCommit: versions 2-9. OffsetFetch: versions 1-9. OffsetDelete: version 0.
+//! OffsetCommit: versions 2-10. OffsetDelete: version 0.
 //!
 //! - OffsetCommit: v2-4 a retention time · v6 leader epochs (KIP-320) · v7 instance ids (KIP-345) ·
-//!   v8 flexible · v9 member epochs, GROUP_ID_NOT_FOUND (KIP-848)
-//! - OffsetFetch: v2 an error for the group, null for all topics · v5 leader epochs · v6 flexible ·
-//!   v7 RequireStable (KIP-447) · v8 many groups (KIP-709) · v9 member ids and epochs (KIP-848)
+//!   v8 flexible · v9 member epochs, GROUP_ID_NOT_FOUND · v10 topic ids (KIP-848)
 //! - The handlers check whether topics exist. The group coordinator checks everything else.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use kafka_protocol::messages::offset_commit_request::{
-    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
 use kafka_protocol::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 use kafka_protocol::messages::offset_delete_response::{
     OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
-use kafka_protocol::messages::offset_fetch_response::{
-    OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
-    OffsetFetchResponseTopic, OffsetFetchResponseTopics,
-};
-use kafka_protocol::messages::{
-    OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse,
-    OffsetFetchRequest, OffsetFetchResponse, TopicName,
-};
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::messages::{OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse};
 
 use crate::api::context::RequestContext;
 use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{to_arc_str, to_str_bytes, topic_name};
+use crate::api::text::to_arc_str;
 use crate::base::TopicId;
+use crate::config::release::Release;
 use crate::coordinator::entry::Producer;
 use crate::coordinator::group::requests::{
-    CommitOffsets, CommittedPartition, CommittedTopic, DeleteOffsets, FetchOffsets, FetchedOffset,
-    FetchedTopic, RequestedTopic,
+    CommitOffsets, CommittedPartition, CommittedTopic, DeleteOffsets,
 };
+use crate::metadata::image::topics::Topic;
 use crate::os::clock;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::newer::offsets::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use crate::security::acl::{Operation, Resource};
 use crate::security::audit::Change;
 
 /// The value of a retention time that the request does not set.
 const NOT_GIVEN: i64 = -1;
-
-fn carries_many_groups(version: i16) -> bool {
-    version >= 8
-}
-
-fn carries_group_error(version: i16) -> bool {
-    version >= 2
-}
-
-fn carries_leader_epoch(version: i16) -> bool {
-    version >= 5
-}
 
 // OffsetCommit.
 
@@ -72,9 +51,47 @@ pub(in crate::api) async fn commit(
     ctx: RequestContext,
     request: Arc<OffsetCommitRequest>,
 ) -> Result<Reply<OffsetCommitResponse>, Refusal> {
-    let codes = commit_offsets(&ctx, &request, std::future::ready(Ok(None))).await?;
+    let topics_by = TopicsBy::id_from_version(10, &ctx);
+    let codes = commit_offsets(&ctx, &request, topics_by, std::future::ready(Ok(None))).await?;
     let response = commit_response(&request, |topic, partition| codes[topic][partition]);
     Ok(response.into())
+}
+
+/// How a request names its topics.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::api) enum TopicsBy {
+    Name,
+    Id,
+}
+
+impl TopicsBy {
+    /// For a request that has ids from version `first` on.
+    pub(in crate::api) fn id_from_version(first: i16, ctx: &RequestContext) -> Self {
+        match ctx.version >= first {
+            true => Self::Id,
+            false => Self::Name,
+        }
+    }
+
+    /// Checks the permission for a topic of a request, and returns the topic if it exists. An
+    /// unknown id is an error, since it has no name to authorize.
+    pub(super) fn authorized_topic<'a>(
+        self,
+        ctx: &'a RequestContext,
+        operation: Operation,
+        (name, id): (&str, TopicId),
+    ) -> Result<Option<&'a Topic>, ErrorCode> {
+        let topics = &ctx.image().topics;
+        let found = match self {
+            Self::Name => topics.topic_by_name(name),
+            Self::Id => Some(topics.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)?),
+        };
+        ctx.authorize(
+            operation,
+            Resource::Topic(found.map_or(name, |it| &it.name)),
+        )?;
+        Ok(found.map(|topic| -> &Topic { topic }))
+    }
 }
 
 /// Returns the error code of each partition. `producer` yields the transaction of the offsets, if
@@ -82,17 +99,12 @@ pub(in crate::api) async fn commit(
 pub(in crate::api) async fn commit_offsets(
     ctx: &RequestContext,
     request: &OffsetCommitRequest,
+    topics_by: TopicsBy,
     producer: impl Future<Output = Result<Option<Producer>, ErrorCode>>,
 ) -> Result<Vec<Vec<ErrorCode>>, ErrorCode> {
     ctx.authorize(Operation::Read, Resource::Group(&request.group_id))?;
-    let topics = request.topics.iter();
-    let codes = topics.map(|topic| {
-        let readable = ctx.authorize(Operation::Read, Resource::Topic(&topic.name));
-        let code = readable.err().unwrap_or(ErrorCode::UnknownTopicOrPartition);
-        vec![code; topic.partitions.len()]
-    });
-    let mut codes: Vec<Vec<ErrorCode>> = codes.collect();
-    let (places, known) = select_known_topics(ctx, &request.topics, &codes);
+    let mut codes = Vec::with_capacity(request.topics.len());
+    let (places, known) = select_known_topics(ctx, &request.topics, topics_by, &mut codes);
     if !known.is_empty() {
         let committed = match producer.await {
             Ok(producer) => commit_to_group(ctx, request, known, producer).await,
@@ -115,19 +127,22 @@ pub(in crate::api) async fn commit_offsets(
 type RequestPositions = Vec<(usize, Vec<usize>)>;
 
 /// Selects the existing partitions of a request that the client may read, and returns their
-/// positions in it.
+/// positions in it. Each partition gets the error in `codes` that applies unless it is selected.
 fn select_known_topics(
     ctx: &RequestContext,
     topics: &[OffsetCommitRequestTopic],
-    codes: &[Vec<ErrorCode>],
+    topics_by: TopicsBy,
+    codes: &mut Vec<Vec<ErrorCode>>,
 ) -> (RequestPositions, Vec<CommittedTopic>) {
+    // Kafka 4.1 stores no id for a topic that a request has named.
+    let stores_ids = topics_by == TopicsBy::Id || ctx.image().features.release() >= Release::V4_2;
     let mut positions = Vec::new();
     let mut known = Vec::new();
     for (at, topic) in topics.iter().enumerate() {
-        if codes[at].first() == Some(&ErrorCode::TopicAuthorizationFailed) {
-            continue;
-        }
-        let Some(found) = ctx.image().topics.topic_by_name(&topic.name) else {
+        let found = topics_by.authorized_topic(ctx, Operation::Read, (&topic.name, topic.topic_id));
+        let code = found.err().unwrap_or(ErrorCode::UnknownTopicOrPartition);
+        codes.push(vec![code; topic.partitions.len()]);
+        let Ok(Some(found)) = found else {
             continue;
         };
         let partitions = topic.partitions.iter().enumerate();
@@ -138,9 +153,8 @@ fn select_known_topics(
         if !indexes.is_empty() {
             positions.push((at, indexes));
             known.push(CommittedTopic {
-                name: Arc::from(&*found.name),
-                // Kafka stores the topic id only if the request has one, which needs v10.
-                id: TopicId::ZERO,
+                name: found.name.clone(),
+                id: if stores_ids { found.id } else { TopicId::ZERO },
                 partitions,
             });
         }
@@ -153,7 +167,7 @@ fn to_committed_partition(partition: &OffsetCommitRequestPartition) -> Committed
         partition: partition.partition_index,
         offset: partition.committed_offset,
         leader_epoch: partition.committed_leader_epoch,
-        metadata: Arc::from(partition.committed_metadata.as_deref().unwrap_or_default()),
+        metadata: partition.committed_metadata.clone().unwrap_or_default(),
     }
 }
 
@@ -164,10 +178,10 @@ async fn commit_to_group(
     producer: Option<Producer>,
 ) -> Result<Vec<Vec<Result<(), ErrorCode>>>, ErrorCode> {
     let group_request = CommitOffsets {
-        group: to_arc_str(&request.group_id),
+        group: request.group_id.clone(),
         generation: request.generation_id_or_member_epoch,
-        member: to_arc_str(&request.member_id),
-        instance: request.group_instance_id.as_ref().map(to_arc_str),
+        member: request.member_id.clone(),
+        instance: request.group_instance_id.clone(),
         retention_ms: Some(request.retention_time_ms).filter(|ms| *ms != NOT_GIVEN),
         supports_member_epochs: ctx.version >= 9 || producer.is_some(),
         producer,
@@ -195,198 +209,10 @@ fn commit_response(
         });
         OffsetCommitResponseTopic::default()
             .with_name(topic.name.clone())
+            .with_topic_id(topic.topic_id.into())
             .with_partitions(partitions.collect())
     });
     OffsetCommitResponse::default().with_topics(topics.collect())
-}
-
-// OffsetFetch.
-
-/// One group of an OffsetFetch request, in the same form for all versions.
-struct RequestedGroup<'a> {
-    group: &'a StrBytes,
-    member: Option<&'a StrBytes>,
-    epoch: i32,
-    topics: Option<Vec<(&'a TopicName, &'a [i32])>>,
-}
-
-impl Refuse for OffsetFetchRequest {
-    type Response = OffsetFetchResponse;
-
-    fn refuse(&self, version: i16, refusal: &Refusal) -> OffsetFetchResponse {
-        let groups = requested_groups(self, version).into_iter();
-        let results = groups.map(|requested| {
-            let refused = refused_group_offsets(version, &requested, refusal.code);
-            (requested.group.clone(), refused)
-        });
-        fetch_response(version, results.collect())
-    }
-}
-
-pub(in crate::api) async fn fetch(
-    ctx: RequestContext,
-    request: Arc<OffsetFetchRequest>,
-) -> Result<Reply<OffsetFetchResponse>, Refusal> {
-    let mut results = Vec::new();
-    for requested in requested_groups(&request, ctx.version) {
-        let fetched = fetch_group_offsets(&ctx, &requested, request.require_stable).await;
-        let fetched = match fetched {
-            Ok(topics) => (topics, ErrorCode::None),
-            Err(code) => refused_group_offsets(ctx.version, &requested, code),
-        };
-        results.push((requested.group.clone(), fetched));
-    }
-    Ok(fetch_response(ctx.version, results).into())
-}
-
-fn requested_groups(request: &OffsetFetchRequest, version: i16) -> Vec<RequestedGroup<'_>> {
-    if carries_many_groups(version) {
-        let groups = request.groups.iter().map(|group| RequestedGroup {
-            group: &group.group_id,
-            member: group.member_id.as_ref(),
-            epoch: group.member_epoch,
-            topics: group.topics.as_ref().map(|topics| {
-                let topics = topics.iter();
-                topics
-                    .map(|it| (&it.name, &it.partition_indexes[..]))
-                    .collect()
-            }),
-        });
-        return groups.collect();
-    }
-    vec![RequestedGroup {
-        group: &request.group_id,
-        member: None,
-        epoch: -1,
-        topics: request.topics.as_ref().map(|topics| {
-            let topics = topics.iter();
-            topics
-                .map(|it| (&it.name, &it.partition_indexes[..]))
-                .collect()
-        }),
-    }]
-}
-
-async fn fetch_group_offsets(
-    ctx: &RequestContext,
-    requested: &RequestedGroup<'_>,
-    require_stable: bool,
-) -> Result<Vec<FetchedTopic>, ErrorCode> {
-    ctx.authorize(Operation::Describe, Resource::Group(requested.group))?;
-    let known = &ctx.image().topics;
-    let to_requested_topic = |(name, partitions): &(&TopicName, &[i32])| RequestedTopic {
-        name: to_arc_str(name),
-        id: known
-            .topic_by_name(name)
-            .map_or(TopicId::ZERO, |topic| topic.id),
-        partitions: partitions.to_vec(),
-    };
-    let topics = requested.topics.iter().flatten();
-    let (topics, refused): (Vec<_>, Vec<_>) =
-        topics.partition(|(name, _)| ctx.may(Operation::Describe, Resource::Topic(name)));
-    let is_for_all = requested.topics.is_none();
-    let group_request = FetchOffsets {
-        group: to_arc_str(requested.group),
-        member: requested.member.map(to_arc_str),
-        epoch: requested.epoch,
-        topics: (!is_for_all).then(|| topics.into_iter().map(to_requested_topic).collect()),
-        require_stable,
-    };
-    let groups = &ctx.broker.groups;
-    let mut fetched = groups.send(requested.group, group_request).await??;
-    if is_for_all {
-        fetched.retain(|topic| ctx.visible(Resource::Topic(&topic.name)));
-    }
-    let refused = refused.into_iter();
-    fetched.extend(refused.map(|it| refused_topic(it, ErrorCode::TopicAuthorizationFailed)));
-    Ok(fetched)
-}
-
-fn refused_topic((name, partitions): &(&TopicName, &[i32]), code: ErrorCode) -> FetchedTopic {
-    let partitions = partitions.iter().map(|index| (*index, Err(code)));
-    FetchedTopic {
-        name: to_arc_str(name),
-        partitions: partitions.collect(),
-    }
-}
-
-/// The result for one group: its committed offsets by topic, and an error for the whole group.
-type GroupOffsets = (Vec<FetchedTopic>, ErrorCode);
-
-/// The result for a refused group. In version 1, only its partitions can have an error.
-fn refused_group_offsets(
-    version: i16,
-    requested: &RequestedGroup<'_>,
-    code: ErrorCode,
-) -> GroupOffsets {
-    if carries_group_error(version) {
-        return (Vec::new(), code);
-    }
-    let topics = requested.topics.iter().flatten();
-    let refused = topics.map(|topic| refused_topic(topic, code));
-    (refused.collect(), ErrorCode::None)
-}
-
-fn fetch_response(version: i16, results: Vec<(StrBytes, GroupOffsets)>) -> OffsetFetchResponse {
-    if carries_many_groups(version) {
-        let groups = results.into_iter().map(|(group, (topics, code))| {
-            OffsetFetchResponseGroup::default()
-                .with_group_id(group.into())
-                .with_topics(topics.iter().map(topic_response).collect())
-                .with_error_code(code.code())
-        });
-        return OffsetFetchResponse::default().with_groups(groups.collect());
-    }
-    let mut response = OffsetFetchResponse::default();
-    for (_, (topics, code)) in results {
-        let topics = topics.iter();
-        let topics = topics.map(|topic| topic_response_before_v8(version, topic));
-        response.topics = topics.collect();
-        if carries_group_error(version) {
-            response.error_code = code.code();
-        }
-    }
-    response
-}
-
-fn topic_response(topic: &FetchedTopic) -> OffsetFetchResponseTopics {
-    let partitions = topic.partitions.iter().map(|(index, fetched)| {
-        let (offset, code) = offset_and_code(fetched);
-        OffsetFetchResponsePartitions::default()
-            .with_partition_index(*index)
-            .with_committed_offset(offset.offset)
-            .with_committed_leader_epoch(offset.leader_epoch)
-            .with_metadata(Some(to_str_bytes(&offset.metadata)))
-            .with_error_code(code)
-    });
-    OffsetFetchResponseTopics::default()
-        .with_name(topic_name(&topic.name))
-        .with_partitions(partitions.collect())
-}
-
-fn topic_response_before_v8(version: i16, topic: &FetchedTopic) -> OffsetFetchResponseTopic {
-    let partitions = topic.partitions.iter().map(|(index, fetched)| {
-        let (offset, code) = offset_and_code(fetched);
-        let mut partition = OffsetFetchResponsePartition::default()
-            .with_partition_index(*index)
-            .with_committed_offset(offset.offset)
-            .with_metadata(Some(to_str_bytes(&offset.metadata)))
-            .with_error_code(code);
-        if carries_leader_epoch(version) {
-            partition.committed_leader_epoch = offset.leader_epoch;
-        }
-        partition
-    });
-    OffsetFetchResponseTopic::default()
-        .with_name(topic_name(&topic.name))
-        .with_partitions(partitions.collect())
-}
-
-fn offset_and_code(fetched: &Result<FetchedOffset, ErrorCode>) -> (FetchedOffset, i16) {
-    match fetched {
-        Ok(offset) => (offset.clone(), ErrorCode::None.code()),
-        Err(code) => (FetchedOffset::none(), code.code()),
-    }
 }
 
 // OffsetDelete.

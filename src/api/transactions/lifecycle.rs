@@ -1,9 +1,10 @@
 //! AddPartitionsToTxn: versions 0-5. AddOffsetsToTxn: versions 0-4. EndTxn: versions 0-5.
-//! WriteTxnMarkers: version 1.
+//! WriteTxnMarkers: versions 1-2.
 //!
 //! - The first three: v2 PRODUCER_FENCED (KIP-588) · v3 flexible
 //! - AddPartitionsToTxn: v4 only from brokers, many transactions, verification (KIP-890)
 //! - EndTxn: v5 an epoch for each transaction (KIP-890)
+//! - WriteTxnMarkers: v2 the transaction version, by which a late copy is recognized (KIP-1228)
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,8 +21,7 @@ use kafka_protocol::messages::write_txn_markers_response::{
 };
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, AddPartitionsToTxnRequest,
-    AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse, WriteTxnMarkersRequest,
-    WriteTxnMarkersResponse,
+    AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse,
 };
 
 use super::producers::{fencing_code, producer_epoch};
@@ -33,7 +33,7 @@ use crate::coordinator::shards;
 use crate::coordinator::txn::requests::{AddMode, AddPartitions, EndTransaction, Marker};
 use crate::metadata::names::{GROUP_METADATA_TOPIC, is_internal_topic};
 use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::tags;
+use crate::protocol::newer::txn_markers::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use crate::security::acl::{Operation, Resource};
 use crate::security::audit::Change;
 
@@ -241,24 +241,21 @@ pub(in crate::api) async fn write_markers(
     let mut all = Vec::new();
     for entry in &request.markers {
         let marker = Marker {
-            producer: producer_epoch(entry.producer_id, entry.producer_epoch),
+            producer: producer_epoch(entry.producer_id.into(), entry.producer_epoch),
             commit: entry.transaction_result,
             coordinator_epoch: entry.coordinator_epoch,
-            has_next_epoch: entry
-                .unknown_tagged_fields
-                .contains_key(&tags::HAS_NEXT_EPOCH),
+            has_next_epoch: entry.has_next_epoch(),
         };
         if marker.producer.id.0 < 0 || marker.producer.epoch < 0 {
             // Kafka fails when it builds such a batch.
             return Err(ErrorCode::UnknownServerError.into());
         }
         for topic in &entry.topics {
-            let name = to_arc_str(&topic.name);
             all.extend(
                 topic
                     .partition_indexes
                     .iter()
-                    .map(|index| (TopicPartition::new(name.clone(), *index), marker)),
+                    .map(|index| (TopicPartition::new(topic.name.clone(), *index), marker)),
             );
         }
     }
@@ -299,11 +296,11 @@ fn written_markers(
             true => "committed a transaction",
             false => "aborted a transaction",
         };
-        let producer = format!("producer {}", marker.producer_id.0);
+        let producer = format!("producer {}", marker.producer_id);
         for topic in &marker.topics {
             let indexes = topic.partition_indexes.iter().zip(&mut results);
             changes.extend(indexes.filter(|(_, it)| it.is_ok()).map(|(index, _)| {
-                Change::new(action, format!("{}-{index}", topic.name.as_str())).with_key(&producer)
+                Change::new(action, format!("{}-{index}", topic.name)).with_key(&producer)
             }));
         }
     }
@@ -330,7 +327,7 @@ fn markers_response(
                             .with_error_code(result.err().map_or(0, ErrorCode::code))
                     });
             WritableTxnMarkerTopicResult::default()
-                .with_name(topic.name.clone())
+                .with_name(topic_name(&topic.name))
                 .with_partitions(partitions.collect())
         });
         by_producer
@@ -340,8 +337,10 @@ fn markers_response(
     }
     let markers = by_producer.into_iter().map(|(id, topics)| {
         WritableTxnMarkerResult::default()
-            .with_producer_id(id)
+            .with_producer_id(id.into())
             .with_topics(topics)
     });
-    WriteTxnMarkersResponse::default().with_markers(markers.collect())
+    let mut response = WriteTxnMarkersResponse::default();
+    response.markers = markers.collect();
+    response
 }

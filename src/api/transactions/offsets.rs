@@ -1,30 +1,26 @@
-//! TxnOffsetCommit: versions 0-5. It is executed like OffsetCommit, but its offsets stay pending
+//! TxnOffsetCommit: versions 0-6. It is executed like OffsetCommit, but its offsets stay pending
 //! until the marker of their transaction.
 //!
 //! - v2 leader epochs (KIP-320) · v3 members and generations (KIP-447) · v4 TRANSACTION_ABORTABLE ·
-//!   v5 adds the group to the transaction (KIP-890)
+//!   v5 adds the group to the transaction (KIP-890) · v6 topic ids, GROUP_ID_NOT_FOUND and
+//!   STALE_MEMBER_EPOCH (KIP-1319)
 
 use std::sync::Arc;
-
-use kafka_protocol::messages::offset_commit_request::{
-    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
-use kafka_protocol::messages::txn_offset_commit_response::{
-    TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
-};
-use kafka_protocol::messages::{
-    OffsetCommitRequest, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
-};
 
 use super::producers::producer_epoch;
 use super::verification::{ProducerProtocol, WritingTransaction};
 use crate::api::context::RequestContext;
-use crate::api::groups::offsets::commit_offsets;
+use crate::api::groups::offsets::{TopicsBy, commit_offsets};
 use crate::api::serve::{Refuse, Reply};
 use crate::coordinator::entry::Producer;
 use crate::coordinator::shards;
 use crate::metadata::names::GROUP_METADATA_TOPIC;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::newer::offsets::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+    TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
+    TxnOffsetCommitResponseTopic,
+};
 use crate::security::acl::{Operation, Resource};
 
 impl Refuse for TxnOffsetCommitRequest {
@@ -44,9 +40,10 @@ pub(in crate::api) async fn commit(
         Resource::TransactionalId(&request.transactional_id),
     )?;
     let producer = async { verified_producer(&ctx, &request).await.map(Some) };
-    let codes = commit_offsets(&ctx, &as_offset_commit(&request), producer).await?;
+    let topics_by = TopicsBy::id_from_version(6, &ctx);
+    let codes = commit_offsets(&ctx, &as_offset_commit(&request), topics_by, producer).await?;
     let code = |topic: usize, partition: usize| match (codes[topic][partition], ctx.version) {
-        (ErrorCode::GroupIdNotFound | ErrorCode::StaleMemberEpoch, _) => {
+        (ErrorCode::GroupIdNotFound | ErrorCode::StaleMemberEpoch, ..6) => {
             ErrorCode::IllegalGeneration
         }
         // Older producers do not retry this error (KAFKA-7296).
@@ -66,7 +63,7 @@ async fn verified_producer(
     let index = shards::partition_in(ctx.image(), GROUP_METADATA_TOPIC, &request.group_id);
     let partition = index.and_then(|index| ctx.hosted_partition(GROUP_METADATA_TOPIC, index).ok());
     let partition = partition.ok_or(ErrorCode::NotCoordinator)?;
-    let producer = producer_epoch(request.producer_id, request.producer_epoch);
+    let producer = producer_epoch(request.producer_id.into(), request.producer_epoch);
     if producer.id.0 < 0 {
         return Err(ErrorCode::InvalidProducerIdMapping);
     }
@@ -98,23 +95,29 @@ async fn verified_producer(
 
 fn as_offset_commit(request: &TxnOffsetCommitRequest) -> OffsetCommitRequest {
     let topics = request.topics.iter().map(|topic| {
-        let partitions = topic.partitions.iter().map(|it| {
-            OffsetCommitRequestPartition::default()
-                .with_partition_index(it.partition_index)
-                .with_committed_offset(it.committed_offset)
-                .with_committed_leader_epoch(it.committed_leader_epoch)
-                .with_committed_metadata(it.committed_metadata.clone())
-        });
-        OffsetCommitRequestTopic::default()
-            .with_name(topic.name.clone())
-            .with_partitions(partitions.collect())
+        let partitions = topic
+            .partitions
+            .iter()
+            .map(|it| OffsetCommitRequestPartition {
+                partition_index: it.partition_index,
+                committed_offset: it.committed_offset,
+                committed_leader_epoch: it.committed_leader_epoch,
+                committed_metadata: it.committed_metadata.clone(),
+            });
+        OffsetCommitRequestTopic {
+            name: topic.name.clone(),
+            topic_id: topic.topic_id,
+            partitions: partitions.collect(),
+        }
     });
-    OffsetCommitRequest::default()
-        .with_group_id(request.group_id.clone())
-        .with_generation_id_or_member_epoch(request.generation_id)
-        .with_member_id(request.member_id.clone())
-        .with_group_instance_id(request.group_instance_id.clone())
-        .with_topics(topics.collect())
+    OffsetCommitRequest {
+        group_id: request.group_id.clone(),
+        generation_id_or_member_epoch: request.generation_id_or_member_epoch,
+        member_id: request.member_id.clone(),
+        group_instance_id: request.group_instance_id.clone(),
+        topics: topics.collect(),
+        ..Default::default()
+    }
 }
 
 fn response(
@@ -122,14 +125,19 @@ fn response(
     code: impl Fn(usize, usize) -> ErrorCode,
 ) -> TxnOffsetCommitResponse {
     let topics = request.topics.iter().enumerate().map(|(at, topic)| {
-        let partitions = topic.partitions.iter().enumerate().map(|(nth, it)| {
-            TxnOffsetCommitResponsePartition::default()
-                .with_partition_index(it.partition_index)
-                .with_error_code(code(at, nth).code())
+        let partitions = topic.partitions.iter().enumerate();
+        let partitions = partitions.map(|(nth, it)| TxnOffsetCommitResponsePartition {
+            partition_index: it.partition_index,
+            error_code: code(at, nth).code(),
         });
-        TxnOffsetCommitResponseTopic::default()
-            .with_name(topic.name.clone())
-            .with_partitions(partitions.collect())
+        TxnOffsetCommitResponseTopic {
+            name: topic.name.clone(),
+            topic_id: topic.topic_id,
+            partitions: partitions.collect(),
+        }
     });
-    TxnOffsetCommitResponse::default().with_topics(topics.collect())
+    TxnOffsetCommitResponse {
+        topics: topics.collect(),
+        ..Default::default()
+    }
 }

@@ -454,7 +454,9 @@ impl Producers {
         marker: EndTxnMarker,
         proof: TransactionVerification,
     ) -> Result<(), ProducerFault> {
+        // The last epoch has no successor, so the marker of its own transaction has it too.
         if proof == TransactionVerification::EndsEarlierEpoch
+            && header.producer_epoch < i16::MAX
             && self.has_open_transaction(header.producer_id, header.producer_epoch)
         {
             return Err(ProducerFault::StaleEpoch);

@@ -264,6 +264,17 @@ fn a_delayed_copy_of_a_marker_does_not_end_the_next_transaction() {
     assert_eq!(check(&producers), Err(ProducerFault::StaleEpoch));
 }
 
+#[test]
+fn a_marker_ends_a_transaction_in_the_last_epoch() {
+    let mut producers = Producers::default();
+    producers
+        .append(transactional(batch(i16::MAX, 0, 1, 0)))
+        .unwrap();
+    let proof = TransactionVerification::EndsEarlierEpoch;
+    let checked = producers.check_marker(&batch(i16::MAX, 0, 1, 1), marker(false), proof);
+    assert_eq!(checked, Ok(()));
+}
+
 fn write_of(header: &BatchHeader) -> TransactionalWrite {
     TransactionalWrite {
         producer_id: header.producer_id,

@@ -6,18 +6,27 @@ use crate::protocol::codec::{self, Field, Limits, Reader};
 use crate::protocol::request::READS_MAX;
 use crate::protocol::text::STRING_BYTES_MAX;
 
-/// Makes two structs the request and the response of an API whose versions are all flexible.
+/// Makes two structs the request and the response of an API. All versions are flexible unless
+/// `flexible from` names the first one. A response after `existing` has the traits already.
 macro_rules! api {
-    ($key:literal [$min:literal ..= $max:literal] $request:ident => $response:ident) => {
+    ($key:literal [$min:literal ..= $max:literal] $($types:tt)+) => {
+        api!($key [$min..=$max, flexible from 0] $($types)+);
+    };
+    ($key:literal [$min:literal ..= $max:literal, flexible from $flexible:literal]
+     $request:ident => existing $response:ident) => {
         impl kafka_protocol::protocol::Request for $request {
             const KEY: i16 = $key;
             type Response = $response;
         }
 
-        api!(@message $request, $min, $max, header 2);
-        api!(@message $response, $min, $max, header 1);
+        api!(@message $request, $min, $max, $flexible, header 1);
     };
-    (@message $name:ident, $min:literal, $max:literal, header $header:literal) => {
+    ($key:literal [$min:literal ..= $max:literal, flexible from $flexible:literal]
+     $request:ident => $response:ident) => {
+        api!($key [$min..=$max, flexible from $flexible] $request => existing $response);
+        api!(@message $response, $min, $max, $flexible, header 0);
+    };
+    (@message $name:ident, $min:literal, $max:literal, $flexible:literal, header $header:literal) => {
         const _: () = {
             use anyhow::{Result, ensure};
             use kafka_protocol::protocol::buf::{ByteBuf, ByteBufMut};
@@ -38,24 +47,24 @@ macro_rules! api {
             }
 
             impl HeaderVersion for $name {
-                fn header_version(_: i16) -> i16 {
-                    $header
+                fn header_version(version: i16) -> i16 {
+                    if version >= $flexible { $header + 1 } else { $header }
                 }
             }
 
             impl Encodable for $name {
                 fn encode<B: ByteBufMut>(&self, out: &mut B, version: i16) -> Result<()> {
-                    check(version).map(|()| out.put_slice(&encode(self, version)))
+                    check(version).map(|()| out.put_slice(&encode(self, version, version >= $flexible)))
                 }
 
                 fn compute_size(&self, version: i16) -> Result<usize> {
-                    check(version).map(|()| encode(self, version).len())
+                    check(version).map(|()| encode(self, version, version >= $flexible).len())
                 }
             }
 
             impl Decodable for $name {
                 fn decode<B: ByteBuf>(input: &mut B, version: i16) -> Result<Self> {
-                    check(version).and_then(|()| decode(input, version))
+                    check(version).and_then(|()| decode(input, version, version >= $flexible))
                 }
             }
         };
@@ -64,24 +73,31 @@ macro_rules! api {
 
 pub(super) use api;
 
-pub(super) fn encode<M: Field>(message: &M, version: i16) -> Vec<u8> {
+pub(super) fn encode<M: Field>(message: &M, version: i16, flexible: bool) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(USUAL_BYTES);
-    codec::encode(message, version, true, &mut bytes);
+    codec::encode(message, version, flexible, &mut bytes);
     bytes
 }
 
 /// Removes a message from the front of `input`. Like Kafka, it ignores what follows.
-pub(super) fn decode<M: Field>(input: &mut impl ByteBuf, version: i16) -> anyhow::Result<M> {
+pub(super) fn decode<M: Field>(
+    input: &mut impl ByteBuf,
+    version: i16,
+    flexible: bool,
+) -> anyhow::Result<M> {
     let bytes = input.peek_bytes(0..input.remaining());
-    let mut reader = Reader::new(&bytes, version, true).with_limits(LIMITS);
+    let mut reader = Reader::new(&bytes, version, flexible).with_limits(LIMITS);
     let message = M::read(&mut reader)?;
     input.advance(bytes.len() - reader.remaining());
     Ok(message)
 }
 
-/// The limits of `protocol/request.rs`, where an element takes two reads or more.
+/// The limits of `protocol/request.rs`, where an element takes two reads or more, and those of
+/// Kafka 4.4 for one array and one tagged section.
 pub(super) const LIMITS: Limits = Limits {
     elements: READS_MAX as usize / 2,
+    array_elements: 1_000_000,
+    tags: 10_000,
     string_bytes: STRING_BYTES_MAX,
 };
 

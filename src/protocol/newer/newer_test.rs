@@ -7,13 +7,22 @@ use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages as theirs;
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request};
 
+use super::add_voter::AddRaftVoterRequest;
 use super::api::LIMITS;
+use super::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use super::delete_groups::DeleteGroupsRequest;
+use super::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
+use super::offsets::{
+    OffsetCommitRequest, OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic,
+    TxnOffsetCommitRequest,
+};
 use super::share_acknowledge::ShareAcknowledgeRequest;
 use super::share_fetch::ShareFetchRequest;
 use super::share_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
 };
 use super::share_state::{ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest};
+use super::txn_markers::{WritableTxnMarker, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use crate::base::varint;
 use crate::os::random::TestRng;
 use crate::protocol::inspect::{Content, Inspect};
@@ -31,13 +40,19 @@ impl<T: Message + Encodable + Decodable + HeaderVersion + Inspect + Default + De
 /// Calls a function for each declared message and its counterpart in the crate.
 macro_rules! for_all_messages {
     ($check:ident) => {
+        for_all_messages!(@requests $check: ApiVersionsRequest OffsetCommitRequest
+            OffsetFetchRequest WriteTxnMarkersRequest);
+        for_all_messages!($check: AddRaftVoterRequest DeleteGroupsRequest TxnOffsetCommitRequest);
         for_all_messages!($check: ShareFetchRequest ShareAcknowledgeRequest
             WriteShareGroupStateRequest ReadShareGroupStateSummaryRequest
             DescribeShareGroupOffsetsRequest)
     };
-    ($check:ident: $($request:ident)+) => {{ $(
+    (@requests $check:ident: $($request:ident)+) => {{ $(
         assert_eq!($request::KEY, theirs::$request::KEY);
         $check::<$request, theirs::$request>();
+    )+ }};
+    ($check:ident: $($request:ident)+) => {{ $(
+        for_all_messages!(@requests $check: $request);
         $check::<<$request as Request>::Response, <theirs::$request as Request>::Response>();
     )+ }};
 }
@@ -63,7 +78,7 @@ fn samples<M>() -> Vec<Sample> {
         version: fields[1].parse().unwrap(),
         with_defaults: bytes(fields[2]),
         with_values: bytes(fields[3]),
-        values: fields[4],
+        values: fields.get(4).copied().unwrap_or_default(),
     };
     lines
         .filter(|fields| fields[0] == name)
@@ -123,15 +138,16 @@ fn every_version_has_the_fields_and_bytes_of_kafka() {
 #[test]
 fn the_crate_agrees_about_the_versions_that_it_has() {
     fn check<M: Declared, T: Message + Encodable + Decodable + HeaderVersion>() {
-        let version = T::VERSIONS.max;
-        assert_eq!(M::VERSIONS.min, version, "the crate has caught up");
-        assert_eq!(M::header_version(version), T::header_version(version));
+        assert!(M::VERSIONS.max > T::VERSIONS.max, "the crate has caught up");
         // The fields of the newest version are left out.
         let newest = samples::<M>().pop().unwrap();
         let message: M = request::decode(&newest.with_values, newest.version).unwrap();
-        let bytes = encoded(&message, version);
-        let of_crate: T = request::decode(&bytes, version).unwrap();
-        assert_eq!(encoded(&of_crate, version), bytes);
+        for version in T::VERSIONS.min..=T::VERSIONS.max {
+            assert_eq!(M::header_version(version), T::header_version(version));
+            let bytes = encoded(&message, version);
+            let of_crate: T = request::decode(&bytes, version).unwrap();
+            assert_eq!(encoded(&of_crate, version), bytes);
+        }
     }
     for_all_messages!(check);
 }
@@ -180,12 +196,75 @@ fn a_string_has_at_most_32767_bytes_after_its_repair() {
 }
 
 #[test]
+fn the_messages_of_the_crate_have_the_bytes_of_kafka_in_their_newest_version() {
+    fn check<M: Message + Encodable + Decodable>() {
+        let newest = samples::<M>().pop().unwrap();
+        assert_eq!(newest.version, M::VERSIONS.max);
+        let message: M = request::decode(&newest.with_values, newest.version).unwrap();
+        assert_eq!(encoded(&message, newest.version), newest.with_values);
+        assert!(message.compute_size(newest.version + 1).is_err());
+    }
+    check::<ApiVersionsResponse>();
+    check::<ListOffsetsRequest>();
+    check::<ListOffsetsResponse>();
+    check::<WriteTxnMarkersResponse>();
+    check::<theirs::OffsetCommitResponse>();
+    check::<theirs::OffsetFetchResponse>();
+}
+
+#[test]
+fn a_marker_with_the_next_epoch_is_recognized_in_each_version() {
+    let mut markers = vec![WritableTxnMarker::default(); 2];
+    markers[1].set_has_next_epoch();
+    let sent = WriteTxnMarkersRequest { markers };
+    for version in [1, 2] {
+        let read: WriteTxnMarkersRequest =
+            request::decode(&encoded(&sent, version), version).unwrap();
+        let flags = read.markers.iter().map(WritableTxnMarker::has_next_epoch);
+        assert_eq!(Vec::from_iter(flags), [false, true]);
+    }
+    // Nodes of earlier releases read the tag with the crate.
+    let read: theirs::WriteTxnMarkersRequest = request::decode(&encoded(&sent, 1), 1).unwrap();
+    assert!(read.markers[1].unknown_tagged_fields.contains_key(&1000));
+}
+
+#[test]
 fn a_request_with_too_many_fields_is_refused() {
-    let mut bytes = Vec::new();
-    let groups = LIMITS.elements + 1;
-    varint::put_unsigned(&mut bytes, u32::try_from(groups + 1).unwrap());
-    bytes.extend([1, 0, 0].repeat(groups));
-    bytes.push(0);
-    let error = request::decode::<DescribeShareGroupOffsetsRequest>(&bytes.into(), 1).unwrap_err();
-    assert!(error.to_string().contains("too many fields"), "{error}");
+    let decode = |lengths: &[usize]| {
+        let topic = |length: &usize| OffsetFetchRequestTopic {
+            partition_indexes: vec![0; *length],
+            ..Default::default()
+        };
+        let group = OffsetFetchRequestGroup {
+            topics: Some(lengths.iter().map(topic).collect()),
+            ..Default::default()
+        };
+        let sent = OffsetFetchRequest {
+            groups: vec![group],
+            ..Default::default()
+        };
+        let mut bytes = BytesMut::new();
+        sent.encode(&mut bytes, 10).unwrap();
+        let read = request::decode::<OffsetFetchRequest>(&bytes.freeze(), 10);
+        read.map(drop).map_err(|error| error.to_string())
+    };
+    let refused = Err("the message has too many fields".to_owned());
+    assert_eq!(decode(&[1_000_000]), Ok(()));
+    assert_eq!(decode(&[1_000_001]), refused);
+    assert_eq!(decode(&[LIMITS.elements / 3; 3]), refused);
+}
+
+#[test]
+fn a_tagged_section_has_at_most_10000_fields() {
+    let decode = |count: u32| {
+        let mut bytes = vec![1];
+        varint::put_unsigned(&mut bytes, count);
+        for tag in 0..count {
+            varint::put_unsigned(&mut bytes, tag);
+            bytes.push(0);
+        }
+        request::decode::<DeleteGroupsRequest>(&bytes.into(), 3)
+    };
+    assert!(decode(10_000).is_ok());
+    assert!(decode(10_001).is_err());
 }

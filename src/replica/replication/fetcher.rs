@@ -33,6 +33,7 @@ use crate::metadata::version::MetadataVersion;
 use crate::os::clock;
 use crate::os::node_denial::NodeDenialLog;
 use crate::protocol::follower_fetch::{self, Fetched, FollowerPosition};
+use crate::protocol::newer;
 use crate::replica::changed_partitions::PartitionKey;
 use crate::replica::fault::FollowerFault;
 use crate::replica::manager::ReplicaManager;
@@ -397,10 +398,12 @@ impl Fetcher {
     /// Returns `None` if the request has failed or was abandoned.
     async fn list_offsets(&mut self, request: ListOffsetsRequest) -> Option<ListOffsetsResponse> {
         let version = self.metadata_version.list_offsets_version();
-        let mut exchange = self.link.send(request, version);
+        let mut exchange = self
+            .link
+            .send(newer::list_offsets::ListOffsetsRequest(request), version);
         let outcome = self.wait_for(&mut exchange, false).await;
         let outcome = outcome.inspect_err(|_| self.link.disconnect()).ok()?;
-        self.finish(outcome).await
+        self.finish(outcome).await.map(|response| response.0)
     }
 
     async fn wait_for<T>(

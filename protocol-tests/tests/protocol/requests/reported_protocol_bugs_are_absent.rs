@@ -49,7 +49,14 @@ fn api_versions_and_features_match_kafka() {
         rows.map(|row| (row.api_key, row.min_version, row.max_version))
             .collect()
     };
-    assert_eq!((refused.error_code, rows(&refused)), (35, vec![(18, 0, 4)]));
+    let newest = match broker.kind() {
+        BrokerKind::Barnabas => 5,
+        BrokerKind::ApacheKafka => 4,
+    };
+    assert_eq!(
+        (refused.error_code, rows(&refused)),
+        (35, vec![(18, 0, newest)])
+    );
 
     // KIP-511: invalid names and versions of client software.
     let named = |name: &str, version: &str| {

@@ -15,6 +15,14 @@ import org.apache.kafka.common.protocol.MessageUtil;
  */
 public class Messages {
   private static final String[] APIS = {
+    "ApiVersions",
+    "ListOffsets",
+    "OffsetCommit",
+    "OffsetFetch",
+    "TxnOffsetCommit",
+    "DeleteGroups",
+    "WriteTxnMarkers",
+    "AddRaftVoter",
     "ShareFetch",
     "ShareAcknowledge",
     "WriteShareGroupState",
@@ -62,9 +70,9 @@ public class Messages {
   private ObjectNode struct(JsonNode schema) {
     ObjectNode struct = NODES.objectNode();
     for (JsonNode field : schema.get("fields")) {
-      String versions = field.get("versions").asText();
-      int first = Integer.parseInt(versions.replace("+", ""));
-      if (version == first || (version > first && versions.endsWith("+"))) {
+      String[] range = field.get("versions").asText().replace("+", "-32767").split("-");
+      if (version >= Integer.parseInt(range[0])
+          && version <= Integer.parseInt(range[range.length - 1])) {
         String name = field.get("name").asText();
         values.append(' ').append(name.replaceAll("(?<=.)([A-Z])", "_$1").toLowerCase());
         name = Character.toLowerCase(name.charAt(0)) + name.substring(1);

@@ -1,0 +1,223 @@
+//! OffsetFetch: versions 1-10.
+//!
+//! v2 an error for the group, null for all topics · v5 leader epochs · v6 flexible · v7 RequireStable
+//! (KIP-447) · v8 many groups (KIP-709) · v9 member ids and epochs · v10 topic ids (KIP-848)
+
+use std::sync::Arc;
+
+use kafka_protocol::messages::OffsetFetchResponse;
+use kafka_protocol::messages::offset_fetch_response::{
+    OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
+    OffsetFetchResponseTopic, OffsetFetchResponseTopics,
+};
+
+use super::offsets::TopicsBy;
+use crate::api::context::RequestContext;
+use crate::api::serve::{Refuse, Reply};
+use crate::api::text::{to_arc_str, to_str_bytes, topic_name};
+use crate::base::TopicId;
+use crate::coordinator::group::requests::{
+    FetchOffsets, FetchedOffset, FetchedTopic, RequestedTopic,
+};
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::newer::offsets::{OffsetFetchRequest, OffsetFetchRequestTopic};
+use crate::security::acl::{Operation, Resource};
+
+fn carries_many_groups(version: i16) -> bool {
+    version >= 8
+}
+
+fn carries_group_error(version: i16) -> bool {
+    version >= 2
+}
+
+fn carries_leader_epoch(version: i16) -> bool {
+    version >= 5
+}
+
+/// One group of a request, in the same form for all versions.
+struct RequestedGroup<'a> {
+    group: &'a str,
+    member: Option<&'a Arc<str>>,
+    epoch: i32,
+    topics: Option<&'a [OffsetFetchRequestTopic]>,
+}
+
+/// The result for one group: its committed offsets by topic, and an error for the whole group.
+type GroupOffsets = (Vec<(TopicId, FetchedTopic)>, ErrorCode);
+
+impl Refuse for OffsetFetchRequest {
+    type Response = OffsetFetchResponse;
+
+    fn refuse(&self, version: i16, refusal: &Refusal) -> OffsetFetchResponse {
+        let groups = requested_groups(self, version).into_iter();
+        let results = groups.map(|requested| {
+            let refused = refused_group_offsets(version, &requested, refusal.code);
+            (requested.group, refused)
+        });
+        fetch_response(version, results.collect())
+    }
+}
+
+pub(in crate::api) async fn fetch(
+    ctx: RequestContext,
+    request: Arc<OffsetFetchRequest>,
+) -> Result<Reply<OffsetFetchResponse>, Refusal> {
+    let mut results = Vec::new();
+    for requested in requested_groups(&request, ctx.version) {
+        let fetched = fetch_group_offsets(&ctx, &requested, request.require_stable).await;
+        let fetched = match fetched {
+            Ok(topics) => (topics, ErrorCode::None),
+            Err(code) => refused_group_offsets(ctx.version, &requested, code),
+        };
+        results.push((requested.group, fetched));
+    }
+    Ok(fetch_response(ctx.version, results).into())
+}
+
+fn requested_groups(request: &OffsetFetchRequest, version: i16) -> Vec<RequestedGroup<'_>> {
+    if carries_many_groups(version) {
+        let groups = request.groups.iter().map(|group| RequestedGroup {
+            group: &group.group_id,
+            member: group.member_id.as_ref(),
+            epoch: group.member_epoch,
+            topics: group.topics.as_deref(),
+        });
+        return groups.collect();
+    }
+    vec![RequestedGroup {
+        group: &request.group_id,
+        member: None,
+        epoch: -1,
+        topics: request.topics.as_deref(),
+    }]
+}
+
+async fn fetch_group_offsets(
+    ctx: &RequestContext,
+    requested: &RequestedGroup<'_>,
+    require_stable: bool,
+) -> Result<Vec<(TopicId, FetchedTopic)>, ErrorCode> {
+    ctx.authorize(Operation::Describe, Resource::Group(requested.group))?;
+    let topics_by = TopicsBy::id_from_version(10, ctx);
+    let (mut topics, mut refused) = (Vec::new(), Vec::new());
+    for topic in requested.topics.into_iter().flatten() {
+        match topics_by.authorized_topic(ctx, Operation::Describe, (&topic.name, topic.topic_id)) {
+            Ok(found) => topics.push(RequestedTopic {
+                name: found.map_or_else(|| to_arc_str(&topic.name), |it| it.name.clone()),
+                id: found.map_or(TopicId::ZERO, |it| it.id),
+                partitions: topic.partition_indexes.clone(),
+            }),
+            Err(code) => refused.push(refused_topic(topic, code)),
+        }
+    }
+    let is_for_all = requested.topics.is_none();
+    let group_request = FetchOffsets {
+        group: requested.group.into(),
+        member: requested.member.cloned(),
+        epoch: requested.epoch,
+        topics: (!is_for_all).then_some(topics),
+        require_stable,
+    };
+    let groups = &ctx.broker.groups;
+    let mut fetched = groups.send(requested.group, group_request).await??;
+    if is_for_all {
+        fetched.retain(|topic| ctx.visible(Resource::Topic(&topic.name)));
+    }
+    // A response with ids cannot name a deleted topic whose offsets are not removed yet.
+    let with_id = |topic: FetchedTopic| match topics_by {
+        TopicsBy::Name => Some((TopicId::ZERO, topic)),
+        TopicsBy::Id => Some((ctx.image().topics.topic_id(&topic.name)?, topic)),
+    };
+    Ok(fetched
+        .into_iter()
+        .filter_map(with_id)
+        .chain(refused)
+        .collect())
+}
+
+fn refused_topic(topic: &OffsetFetchRequestTopic, code: ErrorCode) -> (TopicId, FetchedTopic) {
+    let partitions = topic.partition_indexes.iter();
+    let refused = FetchedTopic {
+        name: to_arc_str(&topic.name),
+        partitions: partitions.map(|index| (*index, Err(code))).collect(),
+    };
+    (topic.topic_id, refused)
+}
+
+/// The result for a refused group. In version 1, only its partitions can have an error.
+fn refused_group_offsets(
+    version: i16,
+    requested: &RequestedGroup<'_>,
+    code: ErrorCode,
+) -> GroupOffsets {
+    if carries_group_error(version) {
+        return (Vec::new(), code);
+    }
+    let topics = requested.topics.into_iter().flatten();
+    let refused = topics.map(|topic| refused_topic(topic, code));
+    (refused.collect(), ErrorCode::None)
+}
+
+fn fetch_response(version: i16, results: Vec<(&str, GroupOffsets)>) -> OffsetFetchResponse {
+    if carries_many_groups(version) {
+        let groups = results.into_iter().map(|(group, (topics, code))| {
+            OffsetFetchResponseGroup::default()
+                .with_group_id(to_str_bytes(group).into())
+                .with_topics(topics.iter().map(topic_response).collect())
+                .with_error_code(code.code())
+        });
+        return OffsetFetchResponse::default().with_groups(groups.collect());
+    }
+    let mut response = OffsetFetchResponse::default();
+    for (_, (topics, code)) in results {
+        let topics = topics.iter();
+        let topics = topics.map(|(_, topic)| topic_response_before_v8(version, topic));
+        response.topics = topics.collect();
+        if carries_group_error(version) {
+            response.error_code = code.code();
+        }
+    }
+    response
+}
+
+fn topic_response((id, topic): &(TopicId, FetchedTopic)) -> OffsetFetchResponseTopics {
+    let partitions = topic.partitions.iter().map(|(index, fetched)| {
+        let (offset, code) = offset_and_code(fetched);
+        OffsetFetchResponsePartitions::default()
+            .with_partition_index(*index)
+            .with_committed_offset(offset.offset)
+            .with_committed_leader_epoch(offset.leader_epoch)
+            .with_metadata(Some(to_str_bytes(&offset.metadata)))
+            .with_error_code(code)
+    });
+    OffsetFetchResponseTopics::default()
+        .with_name(topic_name(&topic.name))
+        .with_topic_id((*id).into())
+        .with_partitions(partitions.collect())
+}
+
+fn topic_response_before_v8(version: i16, topic: &FetchedTopic) -> OffsetFetchResponseTopic {
+    let partitions = topic.partitions.iter().map(|(index, fetched)| {
+        let (offset, code) = offset_and_code(fetched);
+        let mut partition = OffsetFetchResponsePartition::default()
+            .with_partition_index(*index)
+            .with_committed_offset(offset.offset)
+            .with_metadata(Some(to_str_bytes(&offset.metadata)))
+            .with_error_code(code);
+        if carries_leader_epoch(version) {
+            partition.committed_leader_epoch = offset.leader_epoch;
+        }
+        partition
+    });
+    OffsetFetchResponseTopic::default()
+        .with_name(topic_name(&topic.name))
+        .with_partitions(partitions.collect())
+}
+
+fn offset_and_code(fetched: &Result<FetchedOffset, ErrorCode>) -> (FetchedOffset, i16) {
+    match fetched {
+        Ok(offset) => (offset.clone(), ErrorCode::None.code()),
+        Err(code) => (FetchedOffset::none(), code.code()),
+    }
+}
