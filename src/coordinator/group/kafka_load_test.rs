@@ -12,7 +12,7 @@ use super::machine::JournalEntry;
 use super::modern::members::LEAVE_GROUP_EPOCH;
 use super::records::{
     ClassicMember, ConsumerGroupCurrentMemberAssignmentValue, GroupMetadataValue, GroupRecord,
-    TopicPartitions, consumer_records, share_records,
+    OwnedTopicPartitions, consumer_records, share_records,
 };
 use super::scenario::new_group;
 use crate::base::TopicId;
@@ -212,7 +212,7 @@ impl KafkaMember {
     fn from_record(value: &ConsumerGroupCurrentMemberAssignmentValue) -> Self {
         let assigned = value.assigned_partitions.iter();
         let all = assigned.chain(&value.partitions_pending_revocation);
-        let partitions = |topic: &TopicPartitions| {
+        let partitions = |topic: &OwnedTopicPartitions| {
             let id = topic.topic_id;
             let partitions = topic.partitions.clone().into_iter();
             partitions.map(move |partition| (id, partition))

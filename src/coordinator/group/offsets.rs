@@ -85,12 +85,40 @@ impl GroupMachine {
                 _ => Err(ErrorCode::IllegalGeneration),
             };
         };
-        group.check_commit(OffsetCommitter {
+        let checked = group.check_commit(OffsetCommitter {
             member: &req.member,
             instance: req.instance.as_deref(),
             generation: req.generation,
             is_transactional: req.producer.is_some(),
             knows_epochs: req.supports_member_epochs,
+        });
+        match checked {
+            Err(ErrorCode::StaleMemberEpoch | ErrorCode::IllegalGeneration)
+                if self.accepts_older_epoch(req) =>
+            {
+                Ok(())
+            }
+            checked => checked,
+        }
+    }
+
+    /// Whether a member of a consumer group, which has not learned of its new epoch, commits only
+    /// partitions that it has had since its old one (KIP-1251).
+    fn accepts_older_epoch(&self, req: &CommitOffsets) -> bool {
+        let member = self
+            .consumer(&req.group)
+            .and_then(|it| it.members.get(&req.member));
+        let Some(member) = member.filter(|it| req.generation < it.epoch) else {
+            return false;
+        };
+        let image = (self.settings.view)().image;
+        req.topics.iter().all(|topic| {
+            let id = Some(topic.id).filter(|id| *id != TopicId::ZERO);
+            let id = id.or_else(|| image.topics.topic_id(&topic.name));
+            let mut partitions = topic.partitions.iter();
+            id.is_some_and(|id| {
+                partitions.all(|it| member.owns_since(id, it.partition, req.generation))
+            })
         })
     }
 

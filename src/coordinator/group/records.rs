@@ -330,8 +330,16 @@ message! {
         member_epoch: i32,
         previous_member_epoch: i32,
         state: i8,
-        assigned_partitions: Vec<TopicPartitions>,
-        partitions_pending_revocation: Vec<TopicPartitions>,
+        assigned_partitions: Vec<OwnedTopicPartitions>,
+        partitions_pending_revocation: Vec<OwnedTopicPartitions>,
+    }
+
+    /// Partitions with the member epoch at which each was assigned. Kafka before 4.3 ignores these.
+    pub(crate) struct OwnedTopicPartitions {
+        topic_id: TopicId = TopicId::ZERO,
+        partitions: Vec<i32>,
+    } tagged {
+        0 assignment_epochs: Option<Vec<i32>>,
     }
 
     pub(crate) struct ConsumerGroupRegularExpressionKey {

@@ -189,6 +189,8 @@ impl GroupMachine {
             let mut away = Member::clone(&member);
             away.epoch = LEAVE_GROUP_STATIC_EPOCH;
             away.pending_revocation.clear();
+            // The successor joins with epoch 0, which the partitions then count from.
+            away.assignment_epochs = Arc::default();
             ctx.write(away.assignment_record(&req.group));
             let revocation = Deadline::Revocation(req.group.clone(), member.id.clone());
             let (group, member) = (req.group.clone(), member.id.clone());

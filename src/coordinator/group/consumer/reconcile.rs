@@ -13,6 +13,7 @@
 //! partition therefore never has two owners.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::base::TopicId;
 use crate::coordinator::group::modern::assignment::Assignment;
@@ -101,7 +102,7 @@ where
         next.advance_epoch(epoch);
         next.assigned = kept;
         next.pending_revocation = revoking;
-        return next;
+        return with_assignment_epochs(next, member);
     }
     let mut waits = false;
     for (topic, partitions) in target.assignment {
@@ -123,6 +124,24 @@ where
     next.advance_epoch(target.epoch);
     next.assigned = kept;
     next.pending_revocation = Assignment::new();
+    with_assignment_epochs(next, member)
+}
+
+/// Gives new partitions the epoch of `next`. The others keep the epoch that they have in `before`.
+fn with_assignment_epochs(mut next: Member, before: &Member) -> Member {
+    let mut epochs = Vec::new();
+    for (topic, partitions) in &next.assigned {
+        let had = before.assigned.get(topic);
+        epochs.extend(partitions.iter().map(|it| match had.is_some_and(|had| had.contains(it)) {
+            true => ((*topic, *it), before.assignment_epoch(*topic, *it)),
+            false => ((*topic, *it), next.epoch),
+        }));
+    }
+    for (topic, partitions) in &next.pending_revocation {
+        let epoch = |it: &i32| ((*topic, *it), before.assignment_epoch(*topic, *it));
+        epochs.extend(partitions.iter().map(epoch));
+    }
+    next.assignment_epochs = Arc::new(epochs.into_iter().collect());
     next
 }
 

@@ -26,7 +26,7 @@ use crate::coordinator::group::records::{
     ConsumerGroupMemberMetadataValue, ConsumerGroupMetadataValue,
     ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue,
     ConsumerGroupTargetAssignmentMemberValue, ConsumerGroupTargetAssignmentMetadataValue, GroupKey,
-    GroupRecord, Nullable, share_records,
+    GroupRecord, Nullable, OwnedTopicPartitions, share_records,
 };
 use crate::coordinator::group::requests::Client;
 
@@ -86,6 +86,9 @@ pub(crate) struct Member {
     pub(crate) state: MemberState,
     pub(crate) assigned: Assignment,
     pub(crate) pending_revocation: Assignment,
+    /// The epoch at which the member got each partition of these two. A member is copied at every
+    /// heartbeat, so the map is shared.
+    pub(crate) assignment_epochs: Arc<BTreeMap<(TopicId, i32), i32>>,
 }
 
 impl Member {
@@ -105,6 +108,7 @@ impl Member {
             state: MemberState::Stable,
             assigned: Assignment::new(),
             pending_revocation: Assignment::new(),
+            assignment_epochs: Arc::default(),
         }
     }
 
@@ -125,6 +129,20 @@ impl Member {
     pub(crate) fn advance_epoch(&mut self, epoch: i32) {
         self.previous_epoch = self.epoch;
         self.epoch = epoch;
+    }
+
+    /// The epoch at which the member got a partition that it has. Records before Kafka 4.3 lack it,
+    /// and the current epoch takes its place.
+    pub(crate) fn assignment_epoch(&self, topic: TopicId, partition: i32) -> i32 {
+        let stored = self.assignment_epochs.get(&(topic, partition));
+        stored.copied().unwrap_or_else(|| self.epoch.max(0))
+    }
+
+    /// Whether the member has had a partition without interruption since an epoch (KIP-1251).
+    pub(crate) fn owns_since(&self, topic: TopicId, partition: i32, epoch: i32) -> bool {
+        let has = |it: &Assignment| it.get(&topic).is_some_and(|it| it.contains(&partition));
+        (has(&self.assigned) || has(&self.pending_revocation))
+            && self.assignment_epoch(topic, partition) <= epoch
     }
 
     /// The record of the subscription and client data of the member.
@@ -149,10 +167,22 @@ impl Member {
             member_epoch: self.epoch,
             previous_member_epoch: self.previous_epoch,
             state: self.state.code(),
-            assigned_partitions: to_topic_partitions(&self.assigned),
-            partitions_pending_revocation: to_topic_partitions(&self.pending_revocation),
+            assigned_partitions: self.with_epochs(&self.assigned),
+            partitions_pending_revocation: self.with_epochs(&self.pending_revocation),
         };
         GroupRecord::ConsumerGroupCurrentMemberAssignment(member_key(group, &self.id), Some(value))
+    }
+
+    fn with_epochs(&self, assignment: &Assignment) -> Vec<OwnedTopicPartitions> {
+        let topics = assignment.iter().map(|(topic, partitions)| {
+            let epochs = partitions.iter().map(|it| self.assignment_epoch(*topic, *it));
+            OwnedTopicPartitions {
+                topic_id: *topic,
+                partitions: partitions.iter().copied().collect(),
+                assignment_epochs: Some(epochs.collect()),
+            }
+        });
+        topics.collect()
     }
 
     fn apply_metadata(&mut self, value: &ConsumerGroupMemberMetadataValue) {
@@ -173,8 +203,22 @@ impl Member {
         self.epoch = value.member_epoch;
         self.previous_epoch = value.previous_member_epoch;
         self.state = MemberState::from_code(value.state);
-        self.assigned = to_assignment(&value.assigned_partitions);
-        self.pending_revocation = to_assignment(&value.partitions_pending_revocation);
+        let mut epochs = BTreeMap::new();
+        let mut read = |topics: &[OwnedTopicPartitions]| {
+            let mut assignment = Assignment::new();
+            for topic in topics.iter().filter(|it| !it.partitions.is_empty()) {
+                let (id, partitions) = (topic.topic_id, topic.partitions.iter());
+                assignment.entry(id).or_default().extend(partitions.clone());
+                let stored = topic.assignment_epochs.as_ref();
+                let stored = stored.filter(|it| it.len() == topic.partitions.len());
+                let keys = partitions.map(|partition| (id, *partition));
+                epochs.extend(keys.zip(stored.into_iter().flatten().copied()));
+            }
+            assignment
+        };
+        self.assigned = read(&value.assigned_partitions);
+        self.pending_revocation = read(&value.partitions_pending_revocation);
+        self.assignment_epochs = Arc::new(epochs);
     }
 }
 
