@@ -76,7 +76,6 @@ impl Limits {
 
 /// The shortest time between two assignments of a consumer group. Kafka before 4.3 assigns at once,
 /// and so does a cluster at its levels unless the option is set.
-#[cfg_attr(not(test), allow(dead_code))]
 pub(crate) fn consumer_assignment_interval_ms(
     own: &OptionValues,
     broker: &BrokerConfig,

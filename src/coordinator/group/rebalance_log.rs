@@ -160,7 +160,9 @@ impl GroupMachine {
             let is_new_epoch = group.epoch != old_epoch;
             let is_resubscribed = old.as_ref().zip(group.members.get(&member));
             let is_resubscribed = is_resubscribed.is_some_and(|(old, new)| {
-                old.topics != new.topics || old.subscribed_regex() != new.subscribed_regex()
+                old.topics != new.topics
+                    || old.subscribed_regex() != new.subscribed_regex()
+                    || old.assignor != new.assignor
             });
             let cause = |reason| Some(machine.cause(&id, &member, reason));
             let cause = match (old.is_some(), is_new_epoch) {

@@ -312,8 +312,11 @@ message! {
         metadata: Bytes,
     }
 
+    /// Kafka before 4.3 ignores the timestamp.
     pub(crate) struct ConsumerGroupTargetAssignmentMetadataValue {
         assignment_epoch: i32,
+    } tagged {
+        0 assignment_timestamp: i64,
     }
 
     pub(crate) struct ConsumerGroupTargetAssignmentMemberValue {

@@ -4,7 +4,7 @@
 //! A heartbeat is handled in these steps, and each step sees the records of the steps before it:
 //! 1. create or update the member;
 //! 2. raise the group epoch if members, subscriptions or topics changed;
-//! 3. compute a new target assignment if the group epoch is ahead of it;
+//! 3. compute a new target assignment if the group epoch is ahead of it, at most once an interval;
 //! 4. move this member one step towards its target assignment.
 //!
 //! The functions here have no side effects: they read the group, the cluster metadata and the
@@ -14,10 +14,12 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::assign::Assignor;
+use super::config::GroupConfig;
 use super::reconcile::{self, OwnedPartitions, ReconciliationTarget};
 use super::subscription;
+use crate::base::TopicId;
 use crate::base::re2::TopicRegex;
-use crate::config::BrokerConfig;
+use crate::config::release::Release;
 use crate::coordinator::group::machine::MetadataView;
 use crate::coordinator::group::modern::draft::Draft;
 use crate::coordinator::group::modern::members::{group_is_full, is_blank, unknown_member};
@@ -28,9 +30,9 @@ use crate::coordinator::group::requests::{
 use crate::coordinator::group::state::consumer::{
     ConsumerGroup, LEAVE_GROUP_STATIC_EPOCH, Member, MemberState, RefreshState,
 };
+use crate::coordinator::group::state::share::NEVER_ASSIGNED;
 use crate::machine::Now;
 use crate::metadata::image::MetadataImage;
-use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::protocol::error::{ErrorCode, Refusal};
 
 /// The minimum interval between two resolutions of the same regular expressions.
@@ -39,64 +41,6 @@ const REGEX_REFRESH_INTERVAL_MS: i64 = 10_000;
 /// The minimum interval between resolutions of new regular expressions, however many a client
 /// sends.
 const NEW_REGEX_INTERVAL_MS: i64 = 1000;
-
-/// The configuration of one consumer group: broker options and the group configs that override
-/// them.
-#[derive(Clone, Debug)]
-pub(super) struct GroupConfig {
-    pub(super) session_timeout_ms: i32,
-    pub(super) interval_ms: i32,
-    pub(super) size_max: usize,
-    /// The assignors that members may request. The first one is the default.
-    pub(super) assignors: Vec<(Arc<str>, Assignor)>,
-    pub(super) regex_refresh_ms: i64,
-}
-
-impl GroupConfig {
-    pub(super) fn of(config: &BrokerConfig, image: &MetadataImage, group: &str) -> Self {
-        let resource = Resource::new(ResourceType::Group, group);
-        let set = |name, broker| {
-            let own = image.configs.option_value(&resource, name);
-            own.and_then(|value| value.parse().ok()).unwrap_or(broker)
-        };
-        let assignors = config.group_consumer_assignors.iter();
-        Self {
-            session_timeout_ms: set(
-                "consumer.session.timeout.ms",
-                config.group_consumer_session_timeout_ms,
-            ),
-            interval_ms: set(
-                "consumer.heartbeat.interval.ms",
-                config.group_consumer_heartbeat_interval_ms,
-            ),
-            size_max: usize::try_from(config.group_consumer_max_size).unwrap_or(usize::MAX),
-            assignors: assignors.filter_map(|name| parse_assignor(name)).collect(),
-            regex_refresh_ms: config.group_consumer_regex_refresh_interval_ms.into(),
-        }
-    }
-
-    fn assignor(&self, name: &str) -> Option<Assignor> {
-        let known = self.assignors.iter().find(|(known, _)| **known == *name);
-        known.map(|(_, assignor)| *assignor)
-    }
-
-    pub(super) fn assignor_of(&self, group: &ConsumerGroup) -> Arc<str> {
-        let preferred = group.preferred_assignor();
-        let default = || self.assignors.first().map(|(name, _)| name.clone());
-        let name = preferred.cloned().or_else(default);
-        name.unwrap_or_else(|| Arc::from("uniform"))
-    }
-}
-
-/// Finds an assignor by its name, or by its Java class as broker options may name it.
-fn parse_assignor(name: &str) -> Option<(Arc<str>, Assignor)> {
-    let name = match name {
-        "org.apache.kafka.coordinator.group.assignor.UniformAssignor" => "uniform",
-        "org.apache.kafka.coordinator.group.assignor.RangeAssignor" => "range",
-        name => name,
-    };
-    Some((name.into(), Assignor::named(name)?))
-}
 
 /// The inputs for handling a request to a consumer group, in addition to the group itself.
 pub(super) struct DecisionInputs<'a> {
@@ -220,7 +164,7 @@ pub(super) fn heartbeat(
     let updated = updated_member(&member, req);
     let unresolved = update_subscription(&mut draft, &member, &updated, inputs)?;
     let owned = req.owned.as_deref();
-    let reconciled = assign_and_reconcile(&mut draft, &updated, owned, inputs)?;
+    let reconciled = assign_and_reconcile(&mut draft, &member, &updated, owned, inputs)?;
     let new_state = (reconciled != updated).then_some(reconciled.state);
     let is_full = req.rebalance_timeout_ms.is_some()
         && (req.topics.is_some() || req.regex.is_some())
@@ -400,6 +344,12 @@ pub(super) fn update_subscription(
     updated: &Member,
     inputs: &DecisionInputs<'_>,
 ) -> Result<Option<Vec<Arc<str>>>, Refusal> {
+    let is_unused = draft.group.epoch == 0 && draft.group.members.is_empty();
+    if is_unused && inputs.config.release >= Release::V4_3 {
+        // Epoch 1 has an empty target assignment, so a member can enter it before the first one.
+        draft.write(draft.group.epoch_record(1, 0));
+        draft.write(draft.group.target_epoch_record(1, NEVER_ASSIGNED));
+    }
     // A new group must leave epoch 0.
     let mut bumps = draft.group.epoch == 0;
     let (before, after) = (member.subscribed_regex(), updated.subscribed_regex());
@@ -411,12 +361,18 @@ pub(super) fn update_subscription(
                 check_pattern(pattern)?;
             }
             bumps |= draft.group.regexes.contains_key(pattern);
+        } else {
+            bumps |= inputs.config.revokes_at_once();
         }
     }
     if updated != member {
         let group = draft.group.id.clone();
+        let may_switch =
+            updated.assignor != member.assignor && inputs.config.release >= Release::V4_4;
+        let assignor = may_switch.then(|| inputs.config.assignor_of(&draft.group));
         draft.write(updated.metadata_record(&group));
-        bumps |= updated.topics != member.topics;
+        bumps |= updated.topics != member.topics
+            || assignor.is_some_and(|it| it != inputs.config.assignor_of(&draft.group));
     }
     if let Some(pattern) = unused {
         draft.write(draft.group.regex_record(pattern, None));
@@ -473,18 +429,52 @@ fn regexes_to_resolve(group: &ConsumerGroup, inputs: &DecisionInputs<'_>) -> Opt
     (is_stale || age_ms > inputs.config.regex_refresh_ms).then(|| all().collect())
 }
 
-/// Computes a new target assignment if the group epoch is ahead of it, and moves the member one
-/// step towards its target.
+/// Computes a new target assignment if one is due, and moves the member one step towards its
+/// target. `before` is the member without the changes of its request.
 pub(super) fn assign_and_reconcile(
     draft: &mut GroupDraft<'_>,
+    before: &Member,
     member: &Member,
     owned: Option<&OwnedPartitions>,
     inputs: &DecisionInputs<'_>,
 ) -> Result<Member, Refusal> {
-    if draft.group.epoch > draft.group.target_epoch {
+    if inputs.config.is_assignment_due(&draft.group, inputs.now) {
         assign(draft, inputs);
     }
-    reconcile(draft, member, owned)
+    let has_new_subscription = inputs.config.revokes_at_once()
+        && (before.topics != member.topics
+            || before.subscribed_regex() != member.subscribed_regex());
+    if member.is_reconciled_to(draft.group.target_epoch) && !has_new_subscription {
+        return Ok(member.clone());
+    }
+    let group = &draft.group;
+    let is_subscribed = |topic| subscribes(group, member, topic, &inputs.view.image);
+    let target = ReconciliationTarget {
+        epoch: group.target_epoch,
+        assignment: &group.target(&member.id),
+        is_owned: |topic, partition| group.owner(topic, partition).is_some(),
+        is_subscribed: inputs.config.revokes_at_once().then_some(&is_subscribed),
+        has_new_subscription,
+        reported: owned,
+    };
+    let next = reconcile::reconcile_member(member, &target)?;
+    if next != *member {
+        // The last record of a heartbeat is not applied to the draft, so that an otherwise
+        // unchanged group is never copied.
+        let record = next.assignment_record(&draft.group.id);
+        draft.records.push(record);
+    }
+    Ok(next)
+}
+
+fn subscribes(
+    group: &ConsumerGroup,
+    member: &Member,
+    topic: TopicId,
+    image: &MetadataImage,
+) -> bool {
+    let topic = image.topics.topic_by_id(topic);
+    topic.is_some_and(|topic| group.member_subscribes(member, &topic.name))
 }
 
 fn assign(draft: &mut GroupDraft<'_>, inputs: &DecisionInputs<'_>) {
@@ -498,33 +488,11 @@ fn assign(draft: &mut GroupDraft<'_>, inputs: &DecisionInputs<'_>) {
             draft.write(draft.group.target_record(&member.id, &target));
         }
     }
-    draft.write(draft.group.target_epoch_record(draft.group.epoch));
-}
-
-/// Moves the member one step towards its target assignment.
-fn reconcile(
-    draft: &mut GroupDraft<'_>,
-    member: &Member,
-    owned: Option<&OwnedPartitions>,
-) -> Result<Member, Refusal> {
-    if member.is_reconciled_to(draft.group.target_epoch) {
-        return Ok(member.clone());
-    }
-    let group = &draft.group;
-    let target = ReconciliationTarget {
-        epoch: group.target_epoch,
-        assignment: &group.target(&member.id),
-        is_owned: |topic, partition| group.owner(topic, partition).is_some(),
-        reported: owned,
+    let at_ms = match inputs.config.may_delay_assignments() {
+        true => inputs.now.wall_ms,
+        false => NEVER_ASSIGNED,
     };
-    let next = reconcile::reconcile_member(member, &target)?;
-    if next != *member {
-        // The last record of a heartbeat is not applied to the draft, so that an otherwise
-        // unchanged group is never copied.
-        let record = next.assignment_record(&draft.group.id);
-        draft.records.push(record);
-    }
-    Ok(next)
+    draft.write(draft.group.target_epoch_record(draft.group.epoch, at_ms));
 }
 
 /// Stores the topics that regular expressions resolved to, and raises the group epoch if they
@@ -552,6 +520,17 @@ pub(super) fn apply_resolved_regexes<'a>(
         };
         draft.write(draft.group.regex_record(&pattern, Some(resolved)));
     }
+    // A member may have changed to an expression without matches. Others must get its partitions.
+    let has_foreign_target = |member: &Arc<Member>| {
+        let target = draft.group.target(&member.id);
+        let mut topics = target.keys();
+        topics.any(|topic| !subscribes(&draft.group, member, *topic, &inputs.view.image))
+    };
+    let is_assigned = draft.group.epoch == draft.group.target_epoch;
+    changed = changed
+        || (!draft.records.is_empty()
+            && is_assigned
+            && draft.group.members.values().any(has_foreign_target));
     let hash = subscription::group_hash(&draft.group, &inputs.view.image);
     if changed || hash != draft.group.metadata_hash {
         draft.bump_epoch(hash);

@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::heartbeat::{self, DecisionInputs, GroupConfig, GroupDraft, HeartbeatOutcome};
+use super::config::GroupConfig;
+use super::heartbeat::{self, DecisionInputs, GroupDraft, HeartbeatOutcome};
 use super::migration;
 use super::subscription;
 use crate::coordinator::group::machine::{
@@ -24,6 +25,7 @@ use crate::coordinator::group::state::consumer::{
 };
 use crate::coordinator::group::state::group::Group;
 use crate::coordinator::group::state::rebalance::{Cause, Reason};
+use crate::coordinator::group::state::share::NEVER_ASSIGNED;
 use crate::protocol::error::{ErrorCode, Refusal};
 
 impl GroupMachine {
@@ -256,6 +258,15 @@ impl GroupMachine {
         }
         let hash = subscription::group_hash(&draft.group, &view.image);
         draft.bump_epoch(hash);
+        let config = GroupConfig::of(self.config(), &view.image, id);
+        if draft.group.members.is_empty() && config.may_delay_assignments() {
+            // The next member gets its partitions at once.
+            draft.write(
+                draft
+                    .group
+                    .target_epoch_record(draft.group.epoch, NEVER_ASSIGNED),
+            );
+        }
         ctx.write_all(draft.records);
         let id = id.clone();
         self.once_appended(ctx, move |machine, _| {

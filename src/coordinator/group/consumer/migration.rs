@@ -17,6 +17,7 @@ use crate::coordinator::group::modern::assignment::Assignment;
 use crate::coordinator::group::records::{ClassicMemberMetadata, ClassicProtocol, GroupRecord};
 use crate::coordinator::group::state::classic::{self, ClassicGroup, ClassicGroupState};
 use crate::coordinator::group::state::consumer::{ConsumerGroup, Member};
+use crate::coordinator::group::state::share::NEVER_ASSIGNED;
 use crate::machine::Now;
 use crate::metadata::image::MetadataImage;
 use crate::protocol::error::{ErrorCode, Refusal};
@@ -29,6 +30,13 @@ use crate::protocol::subscription::{
 fn migration_is_allowed(config: &BrokerConfig, way: &str) -> bool {
     let policy = config.group_consumer_migration_policy.to_ascii_lowercase();
     policy == "bidirectional" || policy == way
+}
+
+/// Whether `group.consumer.migration.policy` allows neither direction.
+pub(super) fn migration_is_disabled(config: &BrokerConfig) -> bool {
+    config
+        .group_consumer_migration_policy
+        .eq_ignore_ascii_case("disabled")
 }
 
 fn upgrade_refusal(code: ErrorCode, group: &str, why: &str) -> Refusal {
@@ -62,7 +70,11 @@ pub(super) fn upgrade_to_consumer_group(
     for member in &members {
         draft.write(draft.group.target_record(&member.id, &member.assigned));
     }
-    draft.write(draft.group.target_epoch_record(classic.generation));
+    draft.write(
+        draft
+            .group
+            .target_epoch_record(classic.generation, NEVER_ASSIGNED),
+    );
     for member in &members {
         draft.write(member.assignment_record(&group));
     }

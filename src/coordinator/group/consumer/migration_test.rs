@@ -560,3 +560,38 @@ fn a_classic_group_can_be_converted_during_its_initial_rebalance() {
     assert_eq!(joined.generation, 1);
     assert_eq!(group.classic_assignment(&old, 1), Ok("t:0,1".into()));
 }
+
+#[test]
+fn a_classic_member_rejoins_only_once_a_delayed_assignment_is_due() {
+    let mut group = new_group();
+    group.set_metadata_version(33);
+    group.joins_consumer("new", &["t"]);
+    let (old, _) = group.joins_as_new_classic_member();
+    assert_eq!(group.classic_assignment(&old, 2), Ok(String::new()));
+    assert_eq!(group.heartbeats(&old, 2), Ok(()));
+    group.sleeps(secs(1));
+    assert_eq!(group.heartbeats(&old, 2), Err(RebalanceInProgress));
+    assert_eq!(group.requests(classic_join(&old, "")).generation, 3);
+}
+
+#[test]
+fn a_classic_member_commits_its_partitions_with_an_older_generation() {
+    let (mut group, old) = mixed_group();
+    assert_eq!(group.requests(classic_join(&old, "")).generation, 2);
+    let kept = group.classic_assignment(&old, 2).unwrap();
+    assert_eq!(group.commits_partitions(&old, 1, &kept), Ok(()));
+    assert_eq!(
+        group.commits_partitions(&old, 1, "t:0,1,2,3"),
+        Err(IllegalGeneration)
+    );
+}
+
+#[test]
+fn a_disabled_migration_keeps_classic_members_out_from_the_level_of_kafka_4_4() {
+    for (level, error) in [(30, MemberIdRequired), (33, InconsistentGroupProtocol)] {
+        let mut group = group_with_topic(&[("group.consumer.migration.policy", "disabled")]);
+        group.set_metadata_version(level);
+        group.joins_consumer("new", &["t"]);
+        assert_eq!(group.requests(classic_join("", "")).error, error);
+    }
+}

@@ -5,9 +5,13 @@
 
 use std::sync::Arc;
 
-use super::heartbeat::{self, DecisionInputs, GroupConfig, GroupDraft, MemberRequest};
-use super::migration::{can_downgrade, classic_metadata, encode_assignment, to_assignment_by_id};
+use super::config::GroupConfig;
+use super::heartbeat::{self, DecisionInputs, GroupDraft, MemberRequest};
+use super::migration::{
+    can_downgrade, classic_metadata, encode_assignment, migration_is_disabled, to_assignment_by_id,
+};
 use crate::base::TopicId;
+use crate::config::release::Release;
 use crate::coordinator::group::machine::{Deadline, EventContext, GroupMachine, MetadataView};
 use crate::coordinator::group::requests::{
     Answer, Heartbeat, JoinGroup, JoinResult, LeaveGroup, LeavingMember, SyncGroup, SyncResult,
@@ -43,6 +47,9 @@ impl GroupMachine {
         let Some(group) = self.consumer(&req.group) else {
             return Err(ErrorCode::UnknownMemberId.into());
         };
+        if config.release >= Release::V4_4 && migration_is_disabled(self.config()) {
+            return Err(ErrorCode::InconsistentGroupProtocol.into());
+        }
         let is_new = req.member.is_empty();
         let id = self.member_id(&req.member);
         heartbeat::refuse_if_full(group, &id, &config)?;
@@ -81,6 +88,10 @@ impl GroupMachine {
             updated.rebalance_timeout_ms = req.rebalance_timeout_ms;
         }
         updated.topics = subscription.topics.into_iter().collect();
+        if config.revokes_at_once() {
+            // A classic member that replaces a static one does not inherit its regular expression.
+            updated.regex = Some(Arc::default());
+        }
         updated.client = req.client.clone();
         updated.classic = Some(classic_metadata(req.session_timeout_ms, &req.protocols));
         let owned = to_assignment_by_id(&subscription.owned_partitions, &view.image).into_iter();
@@ -92,7 +103,11 @@ impl GroupMachine {
             !old.is_classic() && can_downgrade(group, leaving, Some(&updated), self.config())
         });
         if let (true, Some(old)) = (becomes_classic, replaced) {
-            let rebalances = updated.topics != old.topics;
+            // A classic group has no target assignment that it could catch up with later.
+            let is_delayed = config.may_delay_assignments() && group.epoch > group.target_epoch;
+            let rebalances = is_delayed
+                || updated.topics != old.topics
+                || updated.subscribed_regex() != old.subscribed_regex();
             let target = group.target(&old.id);
             let generation = group.epoch;
             let joining = Some((updated.clone(), target));
@@ -108,7 +123,7 @@ impl GroupMachine {
         }
         let unresolved = heartbeat::update_subscription(&mut draft, &member, &updated, &inputs)?;
         let reconciled =
-            heartbeat::assign_and_reconcile(&mut draft, &updated, Some(&owned), &inputs)?;
+            heartbeat::assign_and_reconcile(&mut draft, &member, &updated, Some(&owned), &inputs)?;
         let records = draft.records;
         self.check_size(&records)?;
         let unresolved = unresolved.map(|it| UnresolvedPatterns::new(it, &req.visible_topics));
@@ -194,8 +209,8 @@ impl GroupMachine {
         }
         let session_ms = classic.session_timeout_ms;
         // A member that must revoke partitions has already rejoined.
-        let must_join =
-            group.epoch > member.epoch && member.state != MemberState::UnrevokedPartitions;
+        let must_join = self.has_newer_assignment(ctx, group, member)
+            && member.state != MemberState::UnrevokedPartitions;
         if must_join {
             let rebalance_ms = member.rebalance_timeout_ms;
             self.schedule_join_timeout(ctx, &req.group, &req.member, rebalance_ms);
@@ -224,7 +239,7 @@ impl GroupMachine {
         let instance = req.instance.as_deref();
         let (group, member) =
             self.classic_member(&req.group, &req.member, instance, req.generation)?;
-        let must_join = member.epoch < group.epoch
+        let must_join = self.has_newer_assignment(ctx, group, member)
             || match member.state {
                 MemberState::UnrevokedPartitions => true,
                 MemberState::UnreleasedPartitions => !waits_for_owned_partitions(group, member),
@@ -239,6 +254,21 @@ impl GroupMachine {
             return Err(ErrorCode::RebalanceInProgress);
         }
         Ok(())
+    }
+
+    /// Whether a join would lead a classic member to a later epoch. While an assignment is delayed,
+    /// the member would otherwise join again and again.
+    fn has_newer_assignment(
+        &self,
+        ctx: &EventContext,
+        group: &ConsumerGroup,
+        member: &Member,
+    ) -> bool {
+        let is_due = || {
+            let config = GroupConfig::of(self.config(), &(self.settings.view)().image, &group.id);
+            config.is_assignment_due(group, ctx.now)
+        };
+        member.epoch < group.target_epoch || (member.epoch < group.epoch && is_due())
     }
 
     pub(in crate::coordinator::group) fn leave_consumer(

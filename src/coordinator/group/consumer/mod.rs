@@ -1,5 +1,6 @@
 //! Groups with the consumer protocol, whose coordinator computes the assignment (KIP-848).
 //!
+//! - `config`: the options of a group, and the rules that depend on the level of the cluster.
 //! - `heartbeat`: decides the outcome of a heartbeat.
 //! - `members`: applies heartbeats, departures and timeouts.
 //! - `reconcile`: moves a member from its current to its target assignment.
@@ -10,6 +11,7 @@
 //! - `testkit`: sends heartbeats in tests.
 
 mod assign;
+mod config;
 #[cfg(test)]
 mod consumer_test;
 mod heartbeat;
@@ -18,6 +20,8 @@ mod migration;
 #[cfg(test)]
 mod migration_test;
 mod mixed_group;
+#[cfg(test)]
+mod newer_rules_test;
 #[cfg(test)]
 mod random_test;
 mod reconcile;

@@ -47,9 +47,10 @@ struct Simulation {
 }
 
 impl Simulation {
-    fn new(seed: u64) -> Self {
-        println!("seed {seed:#x}");
+    fn new(seed: u64, level: i16) -> Self {
+        println!("seed {seed:#x}, level {level}");
         let group = group_shard(&[]);
+        group.set_metadata_version(level);
         group.grow_topic("t", 5);
         group.grow_topic("u", 3);
         Self {
@@ -180,6 +181,26 @@ impl Simulation {
         }
     }
 
+    /// An accepted commit must not overwrite the offsets of another member.
+    fn commit_with_older_epoch(&mut self, id: &str) {
+        let group = self.group.scenario.machine.consumer("g");
+        let Some(epoch) = group.and_then(|it| Some(it.members.get(id)?.epoch)) else {
+            return;
+        };
+        for partition in 0..5 {
+            let committed = self
+                .group
+                .commits_partitions(id, epoch - 1, &format!("t:{partition}"));
+            let mut readers = self.clients.iter().filter(|(_, client)| {
+                client
+                    .consumed
+                    .get(&topic_id("t"))
+                    .is_some_and(|it| it.contains(&partition))
+            });
+            assert!(committed.is_err() || readers.all(|(reader, _)| reader == id));
+        }
+    }
+
     fn leave(&mut self, id: &str, epoch: i32) {
         let client = self.clients.remove(id).unwrap();
         let mut request: ConsumerHeartbeat = heartbeat_request(id, epoch);
@@ -223,6 +244,13 @@ impl Simulation {
                 self.clients.get_mut(&id).unwrap().forget_group();
                 self.send_heartbeat(&id, false);
             }
+            13 => {
+                let client = self.clients.get_mut(&id).unwrap();
+                client.topics = vec![["t", "u"][self.rng.next_below(2)]];
+                // The next heartbeat has all fields.
+                client.missed_response = true;
+            }
+            14 | 15 => self.commit_with_older_epoch(&id),
             _ => self.send_heartbeat(&id, false),
         }
         self.assert_no_partition_has_two_owners();
@@ -264,8 +292,8 @@ impl Simulation {
 
 #[test]
 fn random_events_never_give_a_partition_two_owners() {
-    for seed in 1..=12 {
-        let mut simulation = Simulation::new(0x5eed_0848_0000 + seed);
+    for (seed, level) in (1..=12).flat_map(|seed| [(seed, 27), (seed, 33)]) {
+        let mut simulation = Simulation::new(0x5eed_0848_0000 + seed, level);
         for _ in 0..6 {
             for _ in 0..60 {
                 simulation.random_step();

@@ -29,8 +29,20 @@ pub(super) struct ReconciliationTarget<'a, F> {
     pub(super) assignment: &'a Assignment,
     /// Returns whether a partition currently has an owner.
     pub(super) is_owned: F,
+    /// Returns whether the member is subscribed to a topic. With `None`, the rules of Kafka 4.1 apply,
+    /// in which only the target assignment counts.
+    pub(super) is_subscribed: Option<&'a dyn Fn(TopicId) -> bool>,
+    /// Whether the member has just changed its subscription, and must lose other topics now.
+    pub(super) has_new_subscription: bool,
     /// The partitions that the member reports as owned; `None` if it reports nothing.
     pub(super) reported: Option<&'a OwnedPartitions>,
+}
+
+impl<F> ReconciliationTarget<'_, F> {
+    fn allows(&self, topic: TopicId) -> bool {
+        self.is_subscribed
+            .is_none_or(|is_subscribed| is_subscribed(topic))
+    }
 }
 
 /// Moves the member one step towards its target assignment. Returns it unchanged if it must wait.
@@ -42,20 +54,26 @@ where
     F: Fn(TopicId, i32) -> bool,
 {
     match member.state {
-        MemberState::Stable if member.epoch == target.epoch => Ok(member.clone()),
+        MemberState::Stable if member.epoch == target.epoch => {
+            Ok(drop_unsubscribed(member, target))
+        }
         MemberState::Stable | MemberState::UnreleasedPartitions => {
             Ok(assign_free_partitions(member, member.epoch, target))
         }
         MemberState::UnrevokedPartitions
             if still_owns_any(target.reported, &member.pending_revocation) =>
         {
-            Ok(member.clone())
+            Ok(drop_unsubscribed(member, target))
         }
-        MemberState::UnrevokedPartitions => Ok(assign_free_partitions(
-            member,
-            member.epoch.saturating_add(1),
-            target,
-        )),
+        MemberState::UnrevokedPartitions => {
+            // In Kafka 4.1, a member that must revoke once more does so in the next epoch.
+            let advances = target.is_subscribed.is_none() && member.epoch < target.epoch;
+            Ok(assign_free_partitions(
+                member,
+                member.epoch + i32::from(advances),
+                target,
+            ))
+        }
         // A member in an unknown state must report that it owns no partitions.
         MemberState::Unknown if target.reported.is_none_or(|owned| !owned.is_empty()) => {
             let words = "The consumer group member is in a unknown state. The member must abandon \
@@ -78,6 +96,29 @@ fn still_owns_any(reported: Option<&OwnedPartitions>, partitions: &Assignment) -
     })
 }
 
+/// Takes the topics that a member has just unsubscribed from, within its epoch.
+fn drop_unsubscribed<F>(member: &Member, target: &ReconciliationTarget<'_, F>) -> Member {
+    let mut next = member.clone();
+    if !target.has_new_subscription {
+        return next;
+    }
+    let mut revoking = member.pending_revocation.clone();
+    for (topic, partitions) in next
+        .assigned
+        .extract_if(.., |topic, _| !target.allows(*topic))
+    {
+        revoking.entry(topic).or_default().extend(partitions);
+    }
+    if next.assigned.len() == member.assigned.len() {
+        return next;
+    }
+    if still_owns_any(target.reported, &revoking) {
+        next.state = MemberState::UnrevokedPartitions;
+        next.pending_revocation = revoking;
+    }
+    with_assignment_epochs(next, member)
+}
+
 fn assign_free_partitions<F>(
     member: &Member,
     epoch: i32,
@@ -89,7 +130,10 @@ where
     let mut kept = Assignment::new();
     let mut revoking = Assignment::new();
     for (topic, partitions) in &member.assigned {
-        let wanted = target.assignment.get(topic);
+        let wanted = target
+            .assignment
+            .get(topic)
+            .filter(|_| target.allows(*topic));
         let (stay, go): (BTreeSet<i32>, BTreeSet<i32>) = partitions
             .iter()
             .partition(|p| wanted.is_some_and(|wanted| wanted.contains(p)));
@@ -105,13 +149,21 @@ where
         return with_assignment_epochs(next, member);
     }
     let mut waits = false;
-    for (topic, partitions) in target.assignment {
+    for (topic, partitions) in target
+        .assignment
+        .iter()
+        .filter(|(it, _)| target.allows(**it))
+    {
+        // The member has revoked these, so it does not wait for itself.
+        let revoked = member.pending_revocation.get(topic);
+        let revoked = revoked.filter(|_| target.is_subscribed.is_some());
+        let is_revoked = |partition| revoked.is_some_and(|it| it.contains(partition));
         let owned = member.assigned.get(topic);
         let new = partitions
             .iter()
             .filter(|p| owned.is_none_or(|owned| !owned.contains(p)));
         let (taken, free): (BTreeSet<i32>, BTreeSet<i32>) =
-            new.partition(|p| (target.is_owned)(*topic, **p));
+            new.partition(|p| (target.is_owned)(*topic, **p) && !is_revoked(*p));
         waits |= !taken.is_empty();
         if !free.is_empty() {
             kept.entry(*topic).or_default().extend(free);
@@ -132,10 +184,14 @@ fn with_assignment_epochs(mut next: Member, before: &Member) -> Member {
     let mut epochs = Vec::new();
     for (topic, partitions) in &next.assigned {
         let had = before.assigned.get(topic);
-        epochs.extend(partitions.iter().map(|it| match had.is_some_and(|had| had.contains(it)) {
-            true => ((*topic, *it), before.assignment_epoch(*topic, *it)),
-            false => ((*topic, *it), next.epoch),
-        }));
+        epochs.extend(
+            partitions
+                .iter()
+                .map(|it| match had.is_some_and(|had| had.contains(it)) {
+                    true => ((*topic, *it), before.assignment_epoch(*topic, *it)),
+                    false => ((*topic, *it), next.epoch),
+                }),
+        );
     }
     for (topic, partitions) in &next.pending_revocation {
         let epoch = |it: &i32| ((*topic, *it), before.assignment_epoch(*topic, *it));

@@ -9,12 +9,13 @@ use crate::base::{TopicId, Uuid};
 use crate::coordinator::group::machine::Effect;
 use crate::coordinator::group::modern::assignment::Assignment;
 use crate::coordinator::group::requests::{
-    ConsumerHeartbeat, DescribeConsumerGroups, DescribedConsumerGroup, StoreResolvedRegexes,
-    TopicFilter,
+    CommittedPartition, CommittedTopic, ConsumerHeartbeat, DescribeConsumerGroups,
+    DescribedConsumerGroup, StoreResolvedRegexes, TopicFilter,
 };
 use crate::coordinator::group::scenario::{GroupScenario, arc, group_shard, test_client};
 use crate::coordinator::testkit::{new_topic_records, remove_topic_record};
-use crate::metadata::record::{ConfigRecord, Record};
+use crate::metadata::record::{ConfigRecord, FeatureLevelRecord, Record};
+use crate::metadata::version::METADATA_VERSION;
 use crate::protocol::error::{ErrorCode, Refusal};
 
 /// Starts a group state machine in a cluster with the topic `t` of four partitions.
@@ -116,6 +117,41 @@ impl GroupScenario {
 
     pub(in crate::coordinator::group) fn delete_topic(&self, name: &str) {
         self.change_metadata(vec![remove_topic_record(topic_id(name))]);
+    }
+
+    pub(super) fn set_metadata_version(&self, feature_level: i16) {
+        let name = METADATA_VERSION.into();
+        self.change_metadata(vec![
+            FeatureLevelRecord {
+                name,
+                feature_level,
+            }
+            .into(),
+        ]);
+    }
+
+    /// Commits offsets of partitions such as `t:0,1 u:2`, which the request names without their ids.
+    pub(super) fn commits_partitions(
+        &mut self,
+        member: &str,
+        epoch: i32,
+        partitions: &str,
+    ) -> Result<(), ErrorCode> {
+        let mut request = self.commit_request(member, epoch, 7);
+        let example = request.topics.remove(0).partitions.remove(0);
+        let committed = |partition| CommittedPartition {
+            partition,
+            ..example.clone()
+        };
+        let topics = parse_assignment(partitions).into_iter();
+        request
+            .topics
+            .extend(topics.map(|(id, partitions)| CommittedTopic {
+                name: topic_name(id).into(),
+                id: TopicId::ZERO,
+                partitions: partitions.into_iter().map(committed).collect(),
+            }));
+        self.requests(request).map(drop)
     }
 
     /// Sets a config of the group.

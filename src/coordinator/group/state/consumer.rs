@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use super::classic::most_frequent;
+use super::share::NEVER_ASSIGNED;
 use crate::base::TopicId;
 use crate::coordinator::group::modern::assignment::{
     Assignment, to_assignment, to_topic_partitions,
@@ -175,7 +176,9 @@ impl Member {
 
     fn with_epochs(&self, assignment: &Assignment) -> Vec<OwnedTopicPartitions> {
         let topics = assignment.iter().map(|(topic, partitions)| {
-            let epochs = partitions.iter().map(|it| self.assignment_epoch(*topic, *it));
+            let epochs = partitions
+                .iter()
+                .map(|it| self.assignment_epoch(*topic, *it));
             OwnedTopicPartitions {
                 topic_id: *topic,
                 partitions: partitions.iter().copied().collect(),
@@ -249,6 +252,8 @@ pub(crate) struct ConsumerGroup {
     pub(crate) epoch: i32,
     pub(crate) metadata_hash: i64,
     pub(crate) target_epoch: i32,
+    /// The time of the target assignment in milliseconds since 1970, or [`NEVER_ASSIGNED`].
+    pub(crate) assigned_at_ms: i64,
     pub(crate) members: BTreeMap<Arc<str>, Arc<Member>>,
     pub(crate) targets: BTreeMap<Arc<str>, Arc<Assignment>>,
     pub(crate) regexes: BTreeMap<Arc<str>, ResolvedRegex>,
@@ -270,6 +275,7 @@ impl ConsumerGroup {
             epoch: 0,
             metadata_hash: 0,
             target_epoch: 0,
+            assigned_at_ms: NEVER_ASSIGNED,
             members: BTreeMap::new(),
             targets: BTreeMap::new(),
             regexes: BTreeMap::new(),
@@ -311,6 +317,12 @@ impl ConsumerGroup {
 
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         self.subscribers.contains_key(topic)
+    }
+
+    /// Whether a member names a topic, or has a resolved regular expression that matches it.
+    pub(crate) fn member_subscribes(&self, member: &Member, topic: &str) -> bool {
+        let resolved = || self.regexes.get(member.subscribed_regex()?);
+        member.topics.contains(topic) || resolved().is_some_and(|it| it.topics.contains(topic))
     }
 
     /// All topics that members are subscribed to by name or by regular expression.
@@ -360,8 +372,15 @@ impl ConsumerGroup {
         GroupRecord::ConsumerGroupTargetAssignmentMember(key, Some(value))
     }
 
-    pub(crate) fn target_epoch_record(&self, assignment_epoch: i32) -> GroupRecord {
-        let value = ConsumerGroupTargetAssignmentMetadataValue { assignment_epoch };
+    pub(crate) fn target_epoch_record(
+        &self,
+        assignment_epoch: i32,
+        assignment_timestamp: i64,
+    ) -> GroupRecord {
+        let value = ConsumerGroupTargetAssignmentMetadataValue {
+            assignment_epoch,
+            assignment_timestamp,
+        };
         GroupRecord::ConsumerGroupTargetAssignmentMetadata(self.key(), Some(value))
     }
 
@@ -449,6 +468,9 @@ impl Replay for ConsumerGroup {
             },
             GroupRecord::ConsumerGroupTargetAssignmentMetadata(_, value) => {
                 self.target_epoch = value.as_ref().map_or(-1, |value| value.assignment_epoch);
+                self.assigned_at_ms = value
+                    .as_ref()
+                    .map_or(NEVER_ASSIGNED, |it| it.assignment_timestamp);
             }
             GroupRecord::ConsumerGroupTargetAssignmentMember(key, value) => match value {
                 Some(value) => {

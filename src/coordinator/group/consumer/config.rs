@@ -1,0 +1,92 @@
+//! The options of one consumer group, and the rules that depend on the level of the cluster.
+
+use std::sync::Arc;
+
+use super::assign::Assignor;
+use crate::config::group_limits::{
+    CONSUMER_HEARTBEAT_INTERVAL, CONSUMER_SESSION_TIMEOUT, consumer_assignment_interval_ms,
+};
+use crate::config::release::Release;
+use crate::config::{BrokerConfig, OptionValues};
+use crate::coordinator::group::state::consumer::ConsumerGroup;
+use crate::coordinator::group::state::share::NEVER_ASSIGNED;
+use crate::machine::Now;
+use crate::metadata::image::MetadataImage;
+use crate::metadata::image::configs::{Resource, ResourceType};
+
+/// The configuration of one consumer group: broker options and the group configs that override
+/// them.
+#[derive(Clone, Debug)]
+pub(super) struct GroupConfig {
+    pub(super) release: Release,
+    pub(super) session_timeout_ms: i32,
+    pub(super) interval_ms: i32,
+    assignment_interval_ms: i32,
+    pub(super) size_max: usize,
+    /// The assignors that members may request. The first one is the default.
+    pub(super) assignors: Vec<(Arc<str>, Assignor)>,
+    pub(super) regex_refresh_ms: i64,
+}
+
+impl GroupConfig {
+    pub(super) fn of(config: &BrokerConfig, image: &MetadataImage, group: &str) -> Self {
+        let resource = Resource::new(ResourceType::Group, group);
+        let none = OptionValues::new();
+        let own = image.configs.options_of(&resource).map_or(&none, |it| it);
+        let (assignors, release) = (
+            config.group_consumer_assignors.iter(),
+            image.features.release(),
+        );
+        Self {
+            release,
+            session_timeout_ms: CONSUMER_SESSION_TIMEOUT.value(own, config),
+            interval_ms: CONSUMER_HEARTBEAT_INTERVAL.value(own, config),
+            assignment_interval_ms: consumer_assignment_interval_ms(own, config, release),
+            size_max: usize::try_from(config.group_consumer_max_size).unwrap_or(usize::MAX),
+            assignors: assignors.filter_map(|name| parse_assignor(name)).collect(),
+            regex_refresh_ms: config.group_consumer_regex_refresh_interval_ms.into(),
+        }
+    }
+
+    /// Whether the group follows KIP-1263, with which a target assignment may lag behind the group
+    /// epoch. An interval that is set brings the rules that it needs to every level.
+    pub(super) fn may_delay_assignments(&self) -> bool {
+        self.release >= Release::V4_3 || self.assignment_interval_ms > 0
+    }
+
+    /// Whether a member loses unsubscribed topics without waiting for a new target assignment.
+    pub(super) fn revokes_at_once(&self) -> bool {
+        self.release >= Release::V4_2 || self.may_delay_assignments()
+    }
+
+    /// Whether the group needs a new target assignment and may get it now. The interval counts as
+    /// over if the clock has gone back.
+    pub(super) fn is_assignment_due(&self, group: &ConsumerGroup, now: Now) -> bool {
+        let interval = 0..i64::from(self.assignment_interval_ms);
+        group.epoch > group.target_epoch
+            && (group.assigned_at_ms == NEVER_ASSIGNED
+                || !interval.contains(&now.age_ms(group.assigned_at_ms)))
+    }
+
+    pub(super) fn assignor(&self, name: &str) -> Option<Assignor> {
+        let known = self.assignors.iter().find(|(known, _)| **known == *name);
+        known.map(|(_, assignor)| *assignor)
+    }
+
+    pub(super) fn assignor_of(&self, group: &ConsumerGroup) -> Arc<str> {
+        let preferred = group.preferred_assignor();
+        let default = || self.assignors.first().map(|(name, _)| name.clone());
+        let name = preferred.cloned().or_else(default);
+        name.unwrap_or_else(|| Arc::from("uniform"))
+    }
+}
+
+/// Finds an assignor by its name, or by its Java class as broker options may name it.
+fn parse_assignor(name: &str) -> Option<(Arc<str>, Assignor)> {
+    let name = match name {
+        "org.apache.kafka.coordinator.group.assignor.UniformAssignor" => "uniform",
+        "org.apache.kafka.coordinator.group.assignor.RangeAssignor" => "range",
+        name => name,
+    };
+    Some((name.into(), Assignor::named(name)?))
+}
