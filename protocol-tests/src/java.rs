@@ -43,12 +43,14 @@ pub(crate) fn tool(release: KafkaRelease, class: &str, arguments: &[&str]) -> Co
     command
 }
 
-/// Runs a program of `protocol-tests/java`, given by the name of its file.
+/// Runs a program of `protocol-tests/java`, given by its path there. Those in `4.4/` need the classes
+/// of that release.
 pub fn program(file: &str, arguments: &[&str]) -> Command {
     let release = KafkaRelease::selected();
     let classes = compiled_programs(release, file);
     let mut command = quick_machine(release, TOOL_LOGGING, &["-Xmx256m"], Some(&classes));
-    command.arg(file.trim_end_matches(".java")).args(arguments);
+    let class = Path::new(file).file_stem().expect("the name of a file");
+    command.arg(class).args(arguments);
     command
 }
 
@@ -96,12 +98,12 @@ fn virtual_machine(
 /// with those of `file`. Its name is a hash of their sources and of the jars, so the first test
 /// after a change compiles them.
 fn compiled_programs(release: KafkaRelease, file: &str) -> PathBuf {
-    let sources = paths_in(&Path::new(env!("CARGO_MANIFEST_DIR")).join("java"));
-    let is_source = |path: &PathBuf| match release {
-        KafkaRelease::V4_1 => path.extension().is_some_and(|it| it == "java"),
-        KafkaRelease::V4_4 => path.ends_with(file),
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("java");
+    let mut sources = match release {
+        KafkaRelease::V4_1 => paths_in(&directory),
+        KafkaRelease::V4_4 => vec![directory.join(file)],
     };
-    let sources: Vec<_> = sources.into_iter().filter(is_source).collect();
+    sources.retain(|path| path.extension().is_some_and(|it| it == "java"));
     let mut hasher = DefaultHasher::new();
     for input in sources
         .iter()

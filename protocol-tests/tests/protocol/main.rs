@@ -10,6 +10,7 @@ mod dev;
 mod groups;
 mod installation;
 mod monitoring;
+mod newer;
 mod operations;
 mod procedures;
 mod queues;
