@@ -2,8 +2,7 @@
 //!
 //! Starts of virtual machines take most of the CPU time of the tests. So the programs of
 //! `protocol-tests/java` are compiled once, and classes are mapped from the class-data archive that
-//! `scripts/install-test-tools` makes of the baseline. The few starts of other releases would not
-//! repay an archive.
+//! `scripts/install-test-tools` makes of each release.
 
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -63,12 +62,13 @@ fn quick_machine(
 ) -> Command {
     let mut command = virtual_machine(release, logging_config, heap, classes);
     command.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]);
-    if release == KafkaRelease::V4_1 {
-        let archive = tools_dir().join("class-data/kafka.jsa");
-        command.arg(format!("-XX:SharedArchiveFile={}", archive.display()));
-        // An archive that does not fit is ignored, and must not add a warning to a tool's output.
-        command.args(["-Xshare:auto", "-Xlog:cds*=off"]);
-    }
+    let archive = tools_dir().join(match release {
+        KafkaRelease::V4_1 => "class-data/kafka.jsa",
+        KafkaRelease::V4_4 => "class-data-4.4/kafka.jsa",
+    });
+    command.arg(format!("-XX:SharedArchiveFile={}", archive.display()));
+    // An archive that does not fit is ignored, and must not add a warning to a tool's output.
+    command.args(["-Xshare:auto", "-Xlog:cds*=off"]);
     command
 }
 
