@@ -1,7 +1,8 @@
 //! The runner of `scripts/test`: `run-tests CARGO_MESSAGES RESULTS [quick | NAME...]`.
 //!
-//! It runs the tests of the programs in the file with cargo's JSON messages: all, the quick ones, or
-//! those whose names contain one of the given words. It appends their results to the second file.
+//! It runs the tests of the programs in the file with cargo's JSON messages: all that have no
+//! result yet, the quick ones, or those whose names contain one of the given words. It appends their
+//! results to the second file.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -33,6 +34,9 @@ fn run(arguments: &[String]) -> Result<bool, String> {
             return Err(format!("no test matches {entry} in src/runner/shares.rs"));
         }
         tests.retain(|test| words.is_empty() || runner::is_quick(test));
+        let results = fs::read_to_string(results_file).unwrap_or_default();
+        let finished = runner::finished_tests(&results);
+        tests.retain(|test| !finished.contains(test.name.as_str()));
     } else {
         let is_unknown = |word: &&String| !tests.iter().any(|test| test.name.contains(*word));
         if let Some(word) = words.iter().find(is_unknown) {

@@ -18,5 +18,5 @@ mod shares;
 
 pub use execution::run_all;
 pub use programs::{Test, find_tests};
-pub use report::{print_slowest, write_results};
+pub use report::{finished_tests, print_slowest, write_results};
 pub use shares::{is_quick, unused_entries};

@@ -1,6 +1,7 @@
 //! Prints the results of tests.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
@@ -85,4 +86,37 @@ pub fn write_results(results: &[TestResult], file: &Path) -> io::Result<()> {
     let lines: String = results.iter().map(line).collect();
     let mut file = File::options().append(true).create(true).open(file)?;
     file.write_all(lines.as_bytes())
+}
+
+/// The names in the lines that [`write_results`] has written.
+pub fn finished_tests(results: &str) -> BTreeSet<&str> {
+    let lines = results.lines();
+    lines.filter_map(|line| line.split(": ").nth(1)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_outcome_counts_as_finished() {
+        let result = |(name, outcome): (&str, Outcome)| TestResult {
+            name: name.to_owned(),
+            share: Share::OneCore,
+            outcome,
+            wall: Duration::ZERO,
+            cpu: Duration::ZERO,
+            output: String::new(),
+        };
+        let skipped = Outcome::Skipped("a::d: no disk".to_owned());
+        let results = [
+            ("a::a", Outcome::Passed),
+            ("a::b", Outcome::Failed),
+            ("a::c", skipped),
+        ];
+        let file = tempfile::NamedTempFile::new().unwrap();
+        write_results(&results.map(result), file.path()).unwrap();
+        let text = std::fs::read_to_string(file.path()).unwrap();
+        assert_eq!(finished_tests(&text), ["a::a", "a::b", "a::c"].into());
+    }
 }

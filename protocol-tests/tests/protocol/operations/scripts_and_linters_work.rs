@@ -195,6 +195,36 @@ fn the_test_script_counts_passed_failed_and_skipped_tests() {
 }
 
 #[test]
+fn the_unit_tests_are_built_while_the_protocol_tests_run() {
+    skip_unless_barnabas!();
+    let copy = ScriptsCopy::new();
+    let root = copy.directory.path();
+    copy.write_executable("scripts/lint", "#!/bin/sh\n");
+    let runner = "#!/bin/sh\ntouch started\necho \"passed: $3\" >>\"$2\"\n\
+                  echo \"runs '$3' with $(grep -c unit-program \"$1\") unit programs\"\n";
+    copy.write_executable("run-tests", runner);
+    let runner = json!({"executable": root.join("run-tests")});
+    for (status, end) in [
+        (0, "\n10 passed, 0 failed\n"),
+        (
+            1,
+            "\nfailed: the build of the unit tests\n9 passed, 1 failed\n",
+        ),
+    ] {
+        let cargo = format!(
+            "#!/bin/sh\n[ $1 != build ] || echo '{runner}'\n[ $1 = test ] || exit 0\n\
+             timeout 60 sh -c 'until rm started; do sleep 0.05; done' || exit\n\
+             echo unit-program\nexit {status}\n"
+        );
+        copy.write_executable("bin/cargo", &cargo);
+        let output = copy.run("test").text();
+        assert!(output.ends_with(end), "{output}");
+        assert!(output.contains("runs 'protocol::' with 0 unit"), "{output}");
+        assert_eq!(output.contains("runs '' with 1 unit"), status == 0);
+    }
+}
+
+#[test]
 fn the_cluster_script_runs_three_nodes_and_keeps_their_data() {
     const LIMIT: Duration = Duration::from_secs(90);
     skip_unless_barnabas!();
