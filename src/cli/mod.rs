@@ -7,10 +7,12 @@
 //! - `setup`: writes the configuration of a container
 //! - `dev`: runs a cluster for tests
 //! - `health`: asks a node whether it is live, ready or can be stopped
+//! - `check`: whether this release can take over a node or a cluster of Apache Kafka
 //! - `scripts`: the scripts of Kafka, and the commands that take their place
 //! - `storage`: formats and describes log directories
 //! - `quorum`: compares copies of the metadata, and rebuilds a quorum
 
+mod check;
 mod dev;
 mod health;
 mod logger_aliases;
@@ -69,6 +71,11 @@ enum Command {
     /// The exit code is 0 for yes. Otherwise it is 1, and the reasons are printed. The node is found
     /// by --address or by its options; can-stop needs a node with http.address.
     Health(health::HealthArgs),
+    /// Say whether this release can take over a node or a cluster of Apache Kafka.
+    ///
+    /// The command only reads. It lists what would stop the takeover or lose its effect, each with
+    /// what to do. The exit code is 0 for yes, 1 for no, and 2 if the check is incomplete.
+    Check(check::CheckArgs),
     /// Compare copies of the metadata, and rebuild a quorum that has lost its majority or was divided.
     #[command(subcommand)]
     Quorum(quorum::QuorumCommand),
@@ -109,6 +116,7 @@ pub(crate) fn run() -> ExitCode {
         Some(Command::Dev(args)) => return run_dev(*args),
         Some(Command::Setup(args)) => return set_up(&args),
         Some(Command::Health(args)) => return check_health(&args),
+        Some(Command::Check(args)) => return check::run(args),
         Some(Command::Quorum(command)) => return repair_quorum(command),
         Some(Command::Top(args)) => return tools::top::run(&args),
         Some(Command::Capacity(args)) => return tools::capacity::run(&args),

@@ -74,38 +74,7 @@ pub(super) fn load_completed_config(
     replace_placeholders(&mut settings)
         .map_err(|error| origin::explain_error(&error, &settings))?;
     complete(&mut settings)?;
-    read_files_with_users(&mut settings)?;
-    settings.extend(origin::derive_listeners(&settings));
-    for message in origin::choose_directories(&mut settings, &directory_presence) {
-        warn!("{message}");
-    }
-    keep_replaced_directories(&mut settings, start.config.is_some());
-    let pair = |one: &Setting| (one.name.clone(), one.value.clone());
-    let mut pairs: Vec<(String, String)> = settings.iter().map(pair).collect();
-    let implied = broker::implied_options(&pairs);
-    if start.config.is_none() {
-        pairs = properties::with_single_node_defaults(&pairs);
-        keep_default_directory(&mut pairs);
-    }
-    let explain = |error| origin::explain_error(&error, &settings);
-    let (mut config, warnings) = BrokerConfig::from_properties(&pairs).map_err(explain)?;
-    config.bitnami_variables = foreign::bitnami_variables(&settings);
-    if config.relies_on_client_auth_of_bitnami() {
-        warn!(
-            "TLS listeners require client certificates, as in Bitnami's image: set \
-             KAFKA_TLS_CLIENT_AUTH to required, requested or none"
-        );
-        pairs.push(("ssl.client.auth".to_owned(), "required".to_owned()));
-        (config, _) = BrokerConfig::from_properties(&pairs).map_err(explain)?;
-        config.bitnami_variables = foreign::bitnami_variables(&settings);
-    }
-    config.check_foreign_options().map_err(explain)?;
-    config.implied = implied;
-    config.system_properties = read_system_properties();
-    config.cluster_id_variable = std::env::var("CLUSTER_ID").ok();
-    for remark in origin::value_warnings(&settings) {
-        warn!("{remark}");
-    }
+    let (config, warnings) = parse_settings(start, &mut settings)?;
     warn_of_unknown_options(&warnings.unknown, &settings);
     for name in &warnings.with_repetitions {
         warn!("{name} has a repeated item, which counts once");
@@ -117,6 +86,46 @@ pub(super) fn load_completed_config(
         );
     }
     Ok(config)
+}
+
+/// Parses settings whose placeholders are replaced. Ignored options are returned, not logged.
+pub(super) fn parse_settings(
+    start: &StartArgs,
+    settings: &mut Vec<Setting>,
+) -> Result<(BrokerConfig, broker::Warnings), String> {
+    read_files_with_users(settings)?;
+    settings.extend(origin::derive_listeners(settings));
+    for message in origin::choose_directories(settings, &directory_presence) {
+        warn!("{message}");
+    }
+    keep_replaced_directories(settings, start.config.is_some());
+    let pair = |one: &Setting| (one.name.clone(), one.value.clone());
+    let mut pairs: Vec<(String, String)> = settings.iter().map(pair).collect();
+    let implied = broker::implied_options(&pairs);
+    if start.config.is_none() {
+        pairs = properties::with_single_node_defaults(&pairs);
+        keep_default_directory(&mut pairs);
+    }
+    let explain = |error| origin::explain_error(&error, settings);
+    let (mut config, warnings) = BrokerConfig::from_properties(&pairs).map_err(explain)?;
+    config.bitnami_variables = foreign::bitnami_variables(settings);
+    if config.relies_on_client_auth_of_bitnami() {
+        warn!(
+            "TLS listeners require client certificates, as in Bitnami's image: set \
+             KAFKA_TLS_CLIENT_AUTH to required, requested or none"
+        );
+        pairs.push(("ssl.client.auth".to_owned(), "required".to_owned()));
+        (config, _) = BrokerConfig::from_properties(&pairs).map_err(explain)?;
+        config.bitnami_variables = foreign::bitnami_variables(settings);
+    }
+    config.check_foreign_options().map_err(explain)?;
+    config.implied = implied;
+    config.system_properties = read_system_properties();
+    config.cluster_id_variable = std::env::var("CLUSTER_ID").ok();
+    for remark in origin::value_warnings(settings) {
+        warn!("{remark}");
+    }
+    Ok((config, warnings))
 }
 
 /// Earlier releases ignored Bitnami's variables. The directories that these replace stay in use if
@@ -239,7 +248,8 @@ fn read_file(path: &Path) -> Result<Vec<Setting>, String> {
     origin::settings_from_file(&text, &name).map_err(|why| format!("{name}: {why}"))
 }
 
-fn collect_settings(start: &StartArgs) -> Result<Vec<Setting>, String> {
+/// The settings of the file, the variables and the command line, in this order.
+pub(super) fn collect_settings(start: &StartArgs) -> Result<Vec<Setting>, String> {
     let mut settings = match &start.config {
         Some(path) => read_file(path)?,
         None => Vec::new(),
@@ -308,7 +318,7 @@ fn directory_presence(directory: &str) -> DirectoryState {
 }
 
 /// Replaces each `${provider:key}` with the value from that provider in `config.providers`.
-fn replace_placeholders(settings: &mut [Setting]) -> Result<(), ConfigError> {
+pub(super) fn replace_placeholders(settings: &mut [Setting]) -> Result<(), ConfigError> {
     let all: OptionValues = settings
         .iter()
         .map(|one| (one.name.clone(), one.value.clone()))

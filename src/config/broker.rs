@@ -331,7 +331,8 @@ fn parse_address_limit(item: &str) -> Result<(String, i32), ConfigError> {
     Ok((address.to_owned(), limit))
 }
 
-fn find_warnings(given: &OptionValues) -> Warnings {
+/// Finds the options that are unknown or have no effect.
+pub(crate) fn find_warnings(given: &OptionValues) -> Warnings {
     let mut warnings = Warnings::default();
     for (name, text) in given {
         match find_option(name) {

@@ -159,7 +159,8 @@ impl Unsupported {
         matches!(self, Self::Levels(levels) if levels.iter().any(is_old))
     }
 
-    fn way_out(&self) -> String {
+    /// What an operator can do.
+    pub(crate) fn way_out(&self) -> String {
         const TOOL: &str = "kafka-features.sh --bootstrap-server HOST:PORT";
         const NEWER: &str = "Use a newer release of Barnabas, or run the previous software again";
         match self {

@@ -19,6 +19,7 @@
 //! - `shared_addresses`: warns of brokers that advertise the same address.
 //! - `assignments`: reports to the controller which directory contains each replica.
 //! - `preflight`: compares options and directories before anything is written.
+//! - `rehearsal`: runs the steps of a start that only read, for `barnabas check`.
 //! - `membership`: decides whether the node is alone or a member of a cluster.
 //! - `cluster_levels`: asks the controllers whether this release supports their cluster.
 //! - `dirs`: opens the data directories at the start.
@@ -47,6 +48,7 @@ mod parts;
 mod preflight;
 mod publish;
 mod registration;
+pub(crate) mod rehearsal;
 mod security_hints;
 mod settings;
 mod shared_addresses;
@@ -54,3 +56,4 @@ mod unsupported;
 
 pub(crate) use self::authentication::load_login;
 pub(crate) use self::authorization::STANDARD_AUTHORIZER;
+pub(crate) use self::unsupported::is_tiered;

@@ -311,6 +311,12 @@ impl FoundDirectories {
     }
 }
 
+/// Checks the names of the options as a start on formatted directories does.
+pub(super) fn check_names(config: &BrokerConfig, membership: Membership) -> Result<(), Fault> {
+    check_spelling(config, membership, &FoundDirectories::default())?;
+    check_client_auth(config)
+}
+
 fn check_spelling(
     config: &BrokerConfig,
     membership: Membership,

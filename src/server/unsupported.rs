@@ -5,7 +5,7 @@ use tracing::warn;
 
 use crate::config::BrokerConfig;
 use crate::metadata::image::MetadataImage;
-use crate::metadata::image::configs::{Resource, ResourceType};
+use crate::metadata::image::configs::{DynamicOptions, Resource, ResourceType};
 
 /// The number of names that one warning lists.
 const MAX_NAMES: usize = 10;
@@ -66,15 +66,8 @@ fn unsupported_options(config: &BrokerConfig) -> Vec<String> {
 
 fn unsupported_metadata(image: &MetadataImage) -> Vec<String> {
     let mut notices = Vec::new();
-    let tiered = image
-        .configs
-        .sorted()
-        .into_iter()
-        .filter(|(resource, options)| {
-            let enabled = options.get("remote.storage.enable");
-            resource.kind == ResourceType::Topic
-                && enabled.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
-        });
+    let resources = image.configs.sorted().into_iter();
+    let tiered = resources.filter(|(resource, options)| is_tiered(resource, options));
     let tiered: Vec<String> = tiered.map(|(topic, _)| topic.name.clone()).collect();
     if !tiered.is_empty() {
         notices.push(format!(
@@ -84,6 +77,13 @@ fn unsupported_metadata(image: &MetadataImage) -> Vec<String> {
         ));
     }
     notices
+}
+
+/// Whether a resource is a topic whose old records may be only in remote storage.
+pub(crate) fn is_tiered(resource: &Resource, options: &DynamicOptions) -> bool {
+    let enabled = options.get("remote.storage.enable");
+    resource.kind == ResourceType::Topic
+        && enabled.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
 }
 
 fn join_names(names: impl ExactSizeIterator<Item = String>) -> String {

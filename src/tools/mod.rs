@@ -73,7 +73,9 @@ mod transactions;
 mod units;
 mod values;
 
-pub(crate) use self::tool::Tool;
+pub(crate) use self::columns::printable;
+pub(crate) use self::sampling::sampler::Access;
+pub(crate) use self::tool::{Tool, run_to_end};
 
 /// All tools, in the order of the help text.
 pub(crate) const TOOLS: &[Tool] = &[

@@ -64,7 +64,7 @@ impl Tool {
 }
 
 /// Runs a command on a new runtime, and returns its exit code.
-pub(super) fn run_to_end(command: impl Future<Output = ExitCode>) -> ExitCode {
+pub(crate) fn run_to_end(command: impl Future<Output = ExitCode>) -> ExitCode {
     // One thread is sufficient, and a broker in the same container keeps the other processors.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -3,7 +3,9 @@
 //! - `line`: one line as text or JSON, with the text of clients escaped.
 //! - `summaries`: replaces a flood of lines about partitions or groups with a summary.
 //! - `output`: writes lines and summaries.
+//! - `collected`: returns warnings in place of writing them.
 
+mod collected;
 mod line;
 mod output;
 mod summaries;
@@ -20,6 +22,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
+pub(super) use self::collected::collect_warnings;
 use self::line::{Format, Line};
 pub(crate) use self::output::Stream;
 use self::output::{NodeOutput, ToolOutput, write_line};

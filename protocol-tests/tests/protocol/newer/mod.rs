@@ -1,3 +1,4 @@
 //! What Kafka 4.2 to 4.4 have added.
 
+mod check_predicts_a_takeover;
 mod newer_api_versions_match_kafka;

@@ -1,0 +1,392 @@
+//! `barnabas check` on files, directories and running nodes. Its verdict is that of a start, and it
+//! changes nothing.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::SystemTime;
+
+use kafka_protocol::messages::UpdateFeaturesRequest;
+use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
+use protocol_tests::acls::{self, ALLOW_EVERYONE, AUTHORIZER, acl};
+use protocol_tests::broker::{binary, free_port, without_kafka_variables};
+use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
+use protocol_tests::log_dirs::{files_below, prepare_with_kafka_data, utf8};
+use protocol_tests::process::run;
+use protocol_tests::recording_proxy::RecordingProxy;
+use protocol_tests::topics::{BROKER, GROUP, alter_option, create_topic};
+use protocol_tests::wait::LIMIT;
+use protocol_tests::wire::Connection;
+use protocol_tests::{Broker, BrokerKind, KafkaRelease, skip_unless_barnabas};
+
+const SECRET: &str = "do-not-print";
+
+struct Verdict {
+    code: i32,
+    text: String,
+}
+
+impl Verdict {
+    /// Asserts the exit code, and that the output has all of these texts.
+    #[track_caller]
+    fn expect(&self, code: i32, texts: &[&str]) -> &Self {
+        let missing = Vec::from_iter(texts.iter().filter(|it| !self.text.contains(**it)));
+        assert!(
+            self.code == code && missing.is_empty() && !self.text.contains(SECRET),
+            "exit code {}, missing {missing:?}:\n{}",
+            self.code,
+            self.text
+        );
+        self
+    }
+}
+
+fn check(arguments: &[&str]) -> Verdict {
+    let mut command = Command::new(binary());
+    without_kafka_variables(&mut command).arg("check");
+    let output = run("barnabas check", command.args(arguments), b"", LIMIT);
+    Verdict {
+        code: output.status.code().unwrap(),
+        text: output.all_text(),
+    }
+}
+
+fn check_file(node: &Broker) -> Verdict {
+    check(&["--config", utf8(&node.write_properties())])
+}
+
+fn check_brokers(node: &Broker) -> Verdict {
+    check(&["--bootstrap-server", &node.bootstrap()])
+}
+
+/// The contents of all files of a node, and the times at which they and their directories changed.
+fn stored_state(node: &Broker) -> Vec<(PathBuf, Vec<u8>, [SystemTime; 2])> {
+    let state = |file: PathBuf| {
+        let paths = [&*file, file.parent().unwrap()];
+        let times = paths.map(|it| fs::metadata(it).unwrap().modified().unwrap());
+        (file.clone(), fs::read(file).unwrap(), times)
+    };
+    files_below(&node.log_dir())
+        .into_iter()
+        .map(state)
+        .collect()
+}
+
+/// Adds a listener with SASL and PLAIN to a node with the settings of Apache Kafka.
+fn add_sasl_listener(node: &mut Broker) {
+    let clients = format!(
+        "PLAINTEXT://{},SASL://127.0.0.1:{}",
+        node.bootstrap(),
+        free_port()
+    );
+    let all = format!("{clients},CONTROLLER://{}", node.controller_address());
+    node.set_option("listeners", &all);
+    node.set_option("advertised.listeners", &clients);
+    node.set_option(
+        "listener.security.protocol.map",
+        "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL:SASL_PLAINTEXT",
+    );
+    node.set_option("listener.name.sasl.sasl.enabled.mechanisms", "PLAIN");
+    let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
+    let entry = format!("{module} required user_ann=\"{SECRET}\";");
+    node.set_option("listener.name.sasl.plain.sasl.jaas.config", &entry);
+}
+
+#[test]
+fn a_running_kafka_can_be_taken_over_until_its_level_is_too_high() {
+    skip_unless_barnabas!();
+    KafkaRelease::V4_4.select();
+    let mut node = Broker::prepare(&[
+        AUTHORIZER,
+        ("super.users", "User:ANONYMOUS"),
+        ("unstable.feature.versions.enable", "true"),
+        (
+            "kafka.metrics.reporters",
+            "kafka.metrics.KafkaCSVMetricsReporter",
+        ),
+    ]);
+    node.switch_to(BrokerKind::ApacheKafka);
+    add_sasl_listener(&mut node);
+    node.format_with_kafka_storage(&["--release-version", "4.4-IV2"]);
+    let levels = "metadata.version=4.4-IV2, share.version=2, streams.version=1";
+    let reporter = "Java virtual machine: kafka.metrics.reporters=kafka.metrics.KafkaCSV";
+    check_file(&node).expect(0, &[levels, reporter, "warnings: 1."]);
+
+    node.restart();
+    let mut client = Connection::open(&node);
+    let timeout = Some("50000");
+    let resource = (GROUP, "readers");
+    assert_eq!(
+        alter_option(
+            &mut client,
+            resource,
+            "consumer.session.timeout.ms",
+            timeout
+        ),
+        0
+    );
+    create_topic(&mut client, "orders", &[("local.retention.ms", "5000")]);
+    let of_topic = "local.retention.ms has no effect";
+    let newer = "supports levels after 4.4-IV2";
+    let controller = ["--bootstrap-controller", &node.controller_address()];
+    check_file(&node).expect(
+        0,
+        &[levels, reporter, of_topic, "topic orders", "warnings: 2."],
+    );
+    check_brokers(&node).expect(0, &[levels, reporter, of_topic, newer, "warnings: 3."]);
+    check(&controller).expect(
+        0,
+        &[levels, reporter, "Where: controller 1", "warnings: 2."],
+    );
+
+    let update = FeatureUpdateKey::default()
+        .with_feature("metadata.version".into())
+        .with_max_version_level(34);
+    let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
+    assert_eq!(client.call(2, &request).error_code, 0);
+    node.wait_until("the broker has the level", || {
+        check_brokers(&node).code != 0
+    });
+    let lacking = ["lacks metadata.version 34", "--feature metadata.version=33"];
+    for verdict in [check_file(&node), check_brokers(&node), check(&controller)] {
+        verdict
+            .expect(1, &lacking)
+            .expect(1, &["Blockers: 1, unchecked: 0"]);
+    }
+}
+
+#[test]
+fn the_verdict_on_a_file_is_that_of_a_start_and_no_byte_changes() {
+    skip_unless_barnabas!();
+    let handler = "listener.name.sasl.plain.sasl.server.callback.handler.class";
+    let jaas = "listener.name.sasl.plain.sasl.jaas.config";
+    let with_tls = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL:SASL_SSL";
+    let own_module = format!("a.Module required key=\"{SECRET}\";");
+    let cases: &[(&[(&str, &str)], i32, &str)] = &[
+        (&[], 0, "Blockers: 0, unchecked: 0, warnings: 0."),
+        (
+            &[("metric.reporters", "a.Reporter")],
+            0,
+            "metric.reporters=a.Reporter",
+        ),
+        (
+            &[("super.users", "User:ann")],
+            0,
+            "WARNING: super.users is set, but",
+        ),
+        (&[("sasl.enabled.mechanisms", "GSSAPI")], 0, "warnings: 0."),
+        (
+            &[("listener.name.sasl.sasl.enabled.mechanisms", "GSSAPI")],
+            1,
+            "Kerberos",
+        ),
+        (
+            &[("authorizer.class.name", "a.Opa")],
+            1,
+            "To do: Express its rules as ACLs",
+        ),
+        (
+            &[("create.topic.policy.class.name", "a.Policy")],
+            1,
+            "Where: line ",
+        ),
+        (&[(handler, "a.Ldap")], 1, "a.Ldap"),
+        (&[(jaas, &own_module)], 1, "a.Module"),
+        (&[(jaas, "")], 1, "JAAS configuration"),
+        (
+            &[
+                ("listener.security.protocol.map", with_tls),
+                ("ssl.keystore.location", "/no/such"),
+            ],
+            1,
+            "cannot use TLS",
+        ),
+        (
+            &[("authorizer.class.nam", AUTHORIZER.1)],
+            1,
+            "resembles authorizer.class.name",
+        ),
+        (
+            &[
+                ("config.providers", "v"),
+                ("config.providers.v.class", "a.Vault"),
+            ],
+            1,
+            "a.Vault",
+        ),
+        (
+            &[("declared.resources.file", "/no/such")],
+            1,
+            "declared resources",
+        ),
+        (&[("num.partitions", "many")], 1, "Not a number"),
+    ];
+    for (options, code, text) in cases {
+        let mut node = prepare_with_kafka_data("clean", &[]);
+        add_sasl_listener(&mut node);
+        for (name, value) in *options {
+            node.set_option(name, value);
+        }
+        let before = stored_state(&node);
+        let blockers = format!("Blockers: {code},");
+        check_file(&node).expect(*code, &[text, &blockers]);
+        assert!(stored_state(&node) == before, "{options:?}");
+        node.launch();
+        match code {
+            0 => node.wait_until_ready(),
+            _ => assert_eq!(node.wait_for_exit().0.code(), Some(1), "{options:?}"),
+        }
+    }
+}
+
+#[test]
+fn one_run_finds_the_blockers_of_options_and_directories() {
+    skip_unless_barnabas!();
+    let mut node = prepare_with_kafka_data("crash", &[("principal.builder.class", "a.Names")]);
+    add_sasl_listener(&mut node);
+    let other_id = format!("controller.quorum.voters=7@{}", node.controller_address());
+    let file = node.write_properties();
+    let mut arguments = vec![utf8(&file)];
+    let kerberos = "listener.name.sasl.sasl.enabled.mechanisms=PLAIN,GSSAPI";
+    for option in ["node.id=7", &other_id, kerberos] {
+        arguments.extend(["--override", option]);
+    }
+    let expected = [
+        "a.Names",
+        "Kerberos",
+        "Stored node id 1",
+        "Blockers: 3, unchecked: 0",
+    ];
+    check(&arguments).expect(1, &expected);
+}
+
+#[test]
+fn a_file_is_checked_without_its_directories_which_are_not_created() {
+    skip_unless_barnabas!();
+    let cluster = Cluster::prepare(&[(BrokerKind::Barnabas, Roles::Both); 3], &[]);
+    let node = cluster.node(1);
+    check_file(node).expect(0, &["WARNING: the directory is not formatted"]);
+    assert!(!node.log_dir().exists());
+}
+
+#[test]
+fn tiered_topics_and_dynamic_options_are_found_with_requests_that_only_describe() {
+    skip_unless_barnabas!();
+    let mut node = Broker::prepare(&[("remote.log.storage.system.enable", "true")]);
+    let port = free_port();
+    node.set_option(
+        "advertised.listeners",
+        &format!("PLAINTEXT://127.0.0.1:{port}"),
+    );
+    let proxy = RecordingProxy::start(port, node.port()).unwrap();
+    node.restart();
+    let by_proxy = || check(&["--bootstrap-server", &proxy.bootstrap()]);
+    by_proxy().expect(0, &["remote.log.storage.system.enable", "warnings: 1."]);
+
+    let mut client = Connection::open(&node);
+    for (topic, is_tiered) in [("archive", "true"), ("local", "false"), ("old", "true")] {
+        create_topic(&mut client, topic, &[("remote.storage.enable", is_tiered)]);
+    }
+    assert_eq!(
+        alter_option(&mut client, (BROKER, ""), "metric.reporters", Some("a.Own")),
+        0
+    );
+    let expected = [
+        "BLOCKER: tiered storage",
+        "Where: topic archive, topic old\n",
+        "metric.reporters=a.Own",
+        "Blockers: 1, unchecked: 0, warnings: 2.",
+    ];
+    by_proxy().expect(1, &expected).expect(1, &["topics (3)"]);
+    check_file(&node).expect(1, &expected);
+    let apis = BTreeSet::from_iter(proxy.exchanges().iter().map(|it| it.api_name()));
+    let describing = [
+        "ApiVersions",
+        "DescribeConfigs",
+        "ListConfigResources",
+        "Metadata",
+    ];
+    assert_eq!(Vec::from_iter(apis), describing);
+}
+
+#[test]
+fn what_the_user_may_not_read_makes_the_check_incomplete() {
+    skip_unless_barnabas!();
+    let node = Broker::start_with(&[AUTHORIZER, ALLOW_EVERYONE]);
+    let mut client = Connection::open(&node);
+    create_topic(&mut client, "hidden", &[]);
+    check_brokers(&node).expect(0, &["topics (1)"]);
+    // The topic now is missing in Metadata.
+    acls::create(&mut client, [acl("Deny All Topic hidden")]);
+    check_brokers(&node).expect(2, &["TOPIC_AUTHORIZATION_FAILED", "Where: hidden"]);
+    acls::create(&mut client, [acl("Deny All Cluster kafka-cluster")]);
+    check_brokers(&node).expect(2, &["CLUSTER_AUTHORIZATION_FAILED", "is incomplete"]);
+}
+
+#[test]
+fn every_node_is_checked_and_a_missing_one_is_named() {
+    skip_unless_barnabas!();
+    let roles = [Roles::Controller, Roles::Broker, Roles::Broker];
+    let nodes = roles.map(|it| (BrokerKind::Barnabas, it));
+    let mut cluster = Cluster::prepare(&nodes, QUICK_FAILOVER);
+    cluster
+        .node_mut(1)
+        .set_option("security.providers", "a.Provider");
+    cluster
+        .node_mut(3)
+        .set_option("replica.selector.class", "a.Near");
+    cluster.start_all();
+    cluster.create_topic("orders", 1, 2, &[]);
+    let (broker, controller) = (cluster.node(2).bootstrap(), cluster.controller_bootstrap());
+    let both = [
+        "--bootstrap-server",
+        &broker,
+        "--bootstrap-controller",
+        &controller,
+    ];
+    let expected = [
+        "brokers 2, 3",
+        "Where: broker 3\n",
+        "Where: controller 1\n",
+        "warnings: 2.",
+    ];
+    check(&both).expect(0, &expected);
+    cluster.stop(3);
+    check(&both).expect(2, &["UNCHECKED", "Where: broker 3\n"]);
+}
+
+#[test]
+fn wrong_arguments_give_no_verdict() {
+    skip_unless_barnabas!();
+    let node = Broker::prepare(&[]);
+    let client = node.directory().join("client.properties");
+    fs::write(&client, "default.api.timeout.ms=1").unwrap();
+    let stopped = node.bootstrap();
+    for (arguments, text) in [
+        (&[][..], "Usage"),
+        (&["a", "--config", "b"], "cannot be used with"),
+        (&["--config", "/no/such"], "UNCHECKED: /no/such"),
+        (&["--bootstrap-server", "no-port"], "is not host:port"),
+        (
+            &[
+                "--bootstrap-server",
+                &stopped,
+                "--command-config",
+                "/no/such",
+            ],
+            "--command-config",
+        ),
+        (
+            &[
+                "--bootstrap-server",
+                &stopped,
+                "--command-config",
+                utf8(&client),
+            ],
+            "is incomplete",
+        ),
+    ] {
+        check(arguments).expect(2, &[text]);
+    }
+}

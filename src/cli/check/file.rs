@@ -1,0 +1,171 @@
+//! Checks a `server.properties` as a start reads it, with the key stores, JAAS entries and
+//! directories that it names.
+
+use std::path::Path;
+
+use super::metadata;
+use super::options::{self, CORRECT, NodeOptions};
+use super::report::{Report, Severity};
+use crate::cli::logging::collect_warnings;
+use crate::cli::settings::{self, StartArgs};
+use crate::config::alter::without_placeholders;
+use crate::config::origin::{self, Setting};
+use crate::config::{BrokerConfig, OptionValues, properties};
+use crate::log::layout::META_PROPERTIES;
+use crate::metadata::image::MetadataImage;
+use crate::metadata::image::configs::{Resource, ResourceType};
+use crate::os::disk::Disk;
+use crate::server::rehearsal::{Rehearsal, Step};
+
+pub(super) fn check(start: &StartArgs, report: &mut Report) {
+    let file = start.config.clone().unwrap_or_default();
+    let file = file.display().to_string();
+    let ((), warnings) = collect_warnings(|| match settings::collect_settings(start) {
+        Ok(settings) => check_settings(start, &file, settings, report),
+        Err(why) => {
+            let remedy = "Name the server.properties of a node, as a user who may read it.";
+            report.add(Severity::Unchecked, &file, why, remedy);
+        }
+    });
+    for warning in warnings {
+        let remedy = "A start would log this warning. Correct its cause, or accept it.";
+        report.add(Severity::Warning, &file, warning, remedy);
+    }
+}
+
+fn check_settings(start: &StartArgs, file: &str, mut settings: Vec<Setting>, report: &mut Report) {
+    report.add_subject(format!("the options in {file}"));
+    let mut options = NodeOptions {
+        node: file.to_owned(),
+        values: last_values(&settings),
+        places: (settings
+            .iter()
+            .map(|it| (it.name.clone(), it.origin.to_string())))
+        .collect(),
+        ..NodeOptions::default()
+    };
+    let are_resolved = resolve_placeholders(&mut options, &mut settings, report);
+    let are_valid = options.check_each(report);
+    let parse = |values: &OptionValues| {
+        let mut kept = settings.clone();
+        kept.retain(|it| values.contains_key(&it.name));
+        settings::parse_settings(start, &mut kept).map(|(config, _)| config)
+    };
+    let config = (are_resolved && are_valid).then(|| options.check_together(parse, report));
+    let Some(config) = config.flatten() else {
+        let problem = "listeners and directories are checked only with valid options";
+        let remedy = "Check again when the blockers are removed.";
+        return report.add(Severity::Unchecked, file, problem, remedy);
+    };
+    let has_sasl_passed = options.check_listeners(&config, report);
+    let rehearsal = Rehearsal::run(&config);
+    for (step, why) in &rehearsal.refusals {
+        let remedy = match step {
+            // These refusals are in the report already, with better advice.
+            Step::Authorizer if options.has_foreign_authorizer() => continue,
+            Step::Sasl if !has_sasl_passed => continue,
+            Step::Authorizer | Step::DeclaredResources => CORRECT,
+            Step::Directories => {
+                "Follow the message. Until then, Apache Kafka can go on with these directories."
+            }
+            Step::Tls | Step::Sasl => {
+                "Correct the options or files that the message names. The check needs the user and \
+                 the KAFKA_OPTS of the node."
+            }
+        };
+        report.add(Severity::Blocker, file, why, remedy);
+    }
+    check_directories(&config, &rehearsal, report);
+}
+
+fn last_values(settings: &[Setting]) -> OptionValues {
+    let pairs = settings
+        .iter()
+        .map(|it| (it.name.clone(), it.value.clone()));
+    properties::last_values(&pairs.collect::<Vec<_>>())
+}
+
+/// Fills in the values of config providers, and hides those that remain unknown. Returns whether all
+/// providers have worked.
+fn resolve_placeholders(
+    options: &mut NodeOptions,
+    settings: &mut Vec<Setting>,
+    report: &mut Report,
+) -> bool {
+    let refused = options.check_providers(report);
+    settings.retain(|it| options.values.contains_key(&it.name));
+    let replaced = settings::replace_placeholders(settings);
+    if let Err(error) = &replaced {
+        let why = origin::explain_error(error, settings);
+        report.add(Severity::Blocker, &options.node, why, CORRECT);
+    }
+    options.values = last_values(settings);
+    if refused.is_empty() && replaced.is_ok() {
+        return true;
+    }
+    let is_open =
+        |_: &String, value: &mut String| !properties::placeholder_providers(value).is_empty();
+    let open = options.values.extract_if(.., is_open);
+    options.hidden.extend(open.map(|(name, _)| name));
+    false
+}
+
+fn check_directories(config: &BrokerConfig, rehearsal: &Rehearsal, report: &mut Report) {
+    let metadata_dir = config.metadata_dir().unwrap_or_default();
+    let mut dirs = config.data_dirs();
+    // A controller stores nothing but the metadata.
+    dirs.retain(|dir| config.roles.broker && *dir != metadata_dir);
+    for dir in dirs.iter().chain([&metadata_dir]) {
+        let path = Path::new(dir).join(META_PROPERTIES);
+        match Disk.file_len(&path) {
+            Err(why) => report.add(
+                Severity::Unchecked,
+                dir,
+                format_args!("{META_PROPERTIES} cannot be read: {why}"),
+                "Run the check as the user of the node.",
+            ),
+            Ok(Some(_)) => {}
+            Ok(None) => report.add(
+                Severity::Warning,
+                dir,
+                "the directory is not formatted, so no stored levels or topics were checked in it",
+                "If the node has data, run the check on its machine with its disks mounted, or \
+                 check the running cluster with --bootstrap-server.",
+            ),
+        }
+    }
+    for damage in &rehearsal.damage {
+        let remedy = "A running node may have been writing. Check again.";
+        report.add(Severity::Unchecked, &metadata_dir, damage, remedy);
+    }
+    if let Some(image) = &rehearsal.metadata {
+        report.add_subject(format!("the metadata in {metadata_dir}"));
+        let levels: Vec<_> = image.features.enabled_levels().collect();
+        metadata::check_levels(&levels, &metadata_dir, report);
+        check_stored_options(image, config.node_id, report);
+    }
+}
+
+fn check_stored_options(image: &MetadataImage, node_id: i32, report: &mut Report) {
+    let own_node = Resource::new(ResourceType::Broker, node_id.to_string());
+    for (resource, values) in image.configs.sorted() {
+        let node = if *resource == own_node {
+            format!("the dynamic options of broker {node_id}")
+        } else if *resource == Resource::all_brokers() {
+            "the dynamic options of all brokers".to_owned()
+        } else {
+            metadata::check_resource(resource, values, report);
+            continue;
+        };
+        for name in values.keys() {
+            options::check_dynamic_option(name, &node, report);
+        }
+        let mut options = NodeOptions {
+            node,
+            values: without_placeholders(values),
+            ..NodeOptions::default()
+        };
+        options.check_providers(report);
+        options.check_each(report);
+    }
+}

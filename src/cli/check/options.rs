@@ -1,0 +1,274 @@
+//! Judges the options of one node, from its file or as the running node describes them.
+//!
+//! A start ends at the first refused option. Here a refused class is taken out and the check goes
+//! on, so that one run names all of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::advice;
+use super::report::{Report, Severity};
+use crate::config::alter::is_sasl_option;
+use crate::config::broker::{find_option, find_warnings};
+use crate::config::describe::find_definition;
+use crate::config::key::Flag;
+use crate::config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
+use crate::config::value::{ConfigType, parse_list};
+use crate::config::{BrokerConfig, OptionValues, SecurityProtocol, foreign, origin};
+use crate::security::config_providers::Providers;
+use crate::server::STANDARD_AUTHORIZER;
+
+pub(super) const CORRECT: &str = "Correct the options as the message says, and check again.";
+
+/// The options that are set for a node.
+#[derive(Default)]
+pub(super) struct NodeOptions {
+    /// The place of findings about the whole node, such as `broker 1`.
+    pub(super) node: String,
+    pub(super) values: OptionValues,
+    /// The options whose values are not known, such as the passwords of a running node.
+    pub(super) hidden: BTreeSet<String>,
+    /// The line or the variable of each option, where that is known.
+    pub(super) places: BTreeMap<String, String>,
+}
+
+impl NodeOptions {
+    fn place(&self, name: &str) -> &str {
+        self.places.get(name).unwrap_or(&self.node)
+    }
+
+    /// Takes out the class of each config provider that is not built in. Returns these providers.
+    pub(super) fn check_providers(&mut self, report: &mut Report) -> Vec<String> {
+        let list = self.values.get("config.providers");
+        let mut providers = parse_list(list.map_or("", String::as_str));
+        providers.retain(|provider| {
+            let name = format!("config.providers.{provider}.class");
+            let Some(class) = self.values.get(&name) else {
+                return false;
+            };
+            let alone = [("config.providers", provider), (name.as_str(), class)];
+            let alone = alone.map(|(name, value)| (name.to_owned(), value.clone()));
+            let refused = Providers::declared_in(&alone.into()).is_err();
+            if refused {
+                self.refuse_class(&name, &class.clone(), report);
+            }
+            refused
+        });
+        providers
+    }
+
+    /// Judges each option by itself, and takes out refused classes. Returns whether the remaining
+    /// values are valid.
+    pub(super) fn check_each(&mut self, report: &mut Report) -> bool {
+        let mut are_valid = true;
+        for (name, value) in self.values.clone() {
+            let Some(key) = find_option(&name) else {
+                continue;
+            };
+            let Err(error) = key.parse_as(&name, &value) else {
+                continue;
+            };
+            if key.kind == ConfigType::Class {
+                self.refuse_class(&name, &value, report);
+            } else if key.name == name {
+                // An option with a prefix is parsed only if the node has that listener.
+                report.add(Severity::Blocker, self.place(&name), error, CORRECT);
+                are_valid = false;
+            }
+        }
+        self.check_authorizer(report);
+        self.report_ignored(report);
+        are_valid
+    }
+
+    fn refuse_class(&mut self, name: &str, class: &str, report: &mut Report) {
+        let class = class.trim();
+        let problem = format!("{name} names the Java class {class}, which cannot be loaded");
+        let remedy = advice::for_option(name);
+        report.add(Severity::Blocker, self.place(name), problem, remedy);
+        self.values.remove(name);
+    }
+
+    /// Whether `authorizer.class.name` names a class whose rules are not implemented.
+    pub(super) fn has_foreign_authorizer(&self) -> bool {
+        let class = self.values.get(AUTHORIZER);
+        class.is_some_and(|it| !["", STANDARD_AUTHORIZER].contains(&it.trim()))
+    }
+
+    /// A node with another authorizer may start, but only as one that is open to every client.
+    fn check_authorizer(&self, report: &mut Report) {
+        if self.has_foreign_authorizer() {
+            let problem = format!(
+                "{AUTHORIZER} names the Java class {}, which cannot be loaded: the node would not \
+                 start, or would let every client do everything",
+                self.values[AUTHORIZER].trim()
+            );
+            let remedy = advice::for_option(AUTHORIZER);
+            report.add(Severity::Blocker, self.place(AUTHORIZER), problem, remedy);
+        }
+    }
+
+    /// The options that no table has.
+    pub(super) fn unknown(&self) -> Vec<String> {
+        let mut unknown = find_warnings(&self.with_hidden()).unknown;
+        unknown.retain(|name| find_definition(name).is_none());
+        unknown
+    }
+
+    fn with_hidden(&self) -> OptionValues {
+        let hidden = self.hidden.iter().map(|it| (it.clone(), String::new()));
+        hidden.chain(self.values.clone()).collect()
+    }
+
+    fn report_ignored(&self, report: &mut Report) {
+        for name in self.unknown() {
+            let described = origin::describe_unknown_option(&name, &[]);
+            let why = foreign::consequence_of_ignoring(&name).unwrap_or("the option is unknown");
+            report.add(
+                Severity::Warning,
+                self.place(&name),
+                format_args!("{described} is ignored: {why}"),
+                "Correct the name, or make sure that the cluster can do without the option. It \
+                 may belong to a plug-in, or to another release or distribution of Kafka.",
+            );
+        }
+        for (reason, names) in find_warnings(&self.with_hidden()).without_effect {
+            let mut by_remedy: BTreeMap<_, Vec<&String>> = BTreeMap::new();
+            for name in &names {
+                let severity = match find_option(name).is_some_and(advice::is_harmless) {
+                    true => Severity::Note,
+                    false => Severity::Warning,
+                };
+                let key = (severity, advice::for_option(name));
+                by_remedy.entry(key).or_default().push(name);
+            }
+            for ((severity, remedy), names) in by_remedy {
+                let shown: Vec<String> = names.iter().map(|it| self.with_class(it)).collect();
+                let problem = format!("without effect, because {reason}: {}", shown.join(", "));
+                for name in names {
+                    report.add(severity, self.place(name), &problem, remedy);
+                }
+            }
+        }
+    }
+
+    /// The name of an option, with its value if that may name a plug-in.
+    fn with_class(&self, name: &str) -> String {
+        let key = find_option(name).filter(|key| !key.is_sensitive());
+        match self.values.get(name) {
+            Some(value) if key.is_some_and(|key| key.flags.contains(&Flag::Java)) => {
+                format!("{name}={}", value.trim())
+            }
+            Some(_) | None => name.to_owned(),
+        }
+    }
+
+    /// Checks the conditions among the options with `parse`. Takes out each list that is refused
+    /// for a class in it, such as that of assignors.
+    pub(super) fn check_together(
+        &mut self,
+        parse: impl Fn(&OptionValues) -> Result<BrokerConfig, String>,
+        report: &mut Report,
+    ) -> Option<BrokerConfig> {
+        loop {
+            let error = match parse(&self.values) {
+                Ok(config) => return Some(config),
+                Err(error) => error,
+            };
+            let Some((name, class)) = self.list_with_class_of(&error) else {
+                report.add(Severity::Blocker, &self.node, error, CORRECT);
+                return None;
+            };
+            self.refuse_class(&name, &class, report);
+        }
+    }
+
+    fn list_with_class_of(&self, error: &str) -> Option<(String, String)> {
+        let class = error.strip_prefix("Class ")?.split(' ').next()?.to_owned();
+        let mut values = self.values.iter();
+        let (name, _) = values.find(|(name, value)| {
+            find_option(name).is_some_and(|key| key.kind == ConfigType::List)
+                && parse_list(value).contains(&class)
+        })?;
+        Some((name.clone(), class))
+    }
+
+    /// Checks the mechanisms and classes of SASL, and the replica selector. Returns whether SASL
+    /// has passed.
+    pub(super) fn check_listeners(&self, config: &BrokerConfig, report: &mut Report) -> bool {
+        if let Some(warning) = config.replica_selector_warning() {
+            let remedy = "Use the selector that the message names, or remove the option.";
+            let place = self.place("replica.selector.class");
+            report.add(Severity::Warning, place, warning, remedy);
+        }
+        let mut has_passed = true;
+        for (listener, mechanism) in sasl_mechanisms(config) {
+            if let Err((why, remedy)) = check_mechanism(config, listener, &mechanism) {
+                let problem = format!("listener {listener}: {why}");
+                report.add(Severity::Blocker, &self.node, problem, remedy);
+                has_passed = false;
+            }
+        }
+        has_passed
+    }
+}
+
+const AUTHORIZER: &str = "authorizer.class.name";
+
+/// The mechanisms that a node accepts or logs in with, each with its listener. The mechanism between
+/// brokers is among those that its listener accepts.
+fn sasl_mechanisms(config: &BrokerConfig) -> Vec<(&String, String)> {
+    let endpoints = &config.endpoints;
+    let uses_sasl = |name: &&String| {
+        let protocol = endpoints.protocol(name);
+        protocol.is_some_and(SecurityProtocol::uses_sasl)
+    };
+    let own = endpoints.listeners.iter().chain(&endpoints.controllers);
+    let mut found = Vec::new();
+    for listener in own.map(|it| &it.listener).filter(uses_sasl) {
+        let enabled = config.for_listener(listener, None).into_iter();
+        let enabled = enabled.flat_map(|it| it.sasl_enabled_mechanisms);
+        found.extend(enabled.map(|mechanism| (listener, mechanism)));
+    }
+    let remote = endpoints.controller_names.first().filter(uses_sasl);
+    if let Some(listener) = remote.filter(|_| !config.roles.controller) {
+        found.push((listener, config.sasl_mechanism_controller_protocol.clone()));
+    }
+    found
+}
+
+/// Returns the problem and the remedy if a mechanism cannot be used.
+fn check_mechanism(
+    config: &BrokerConfig,
+    listener: &str,
+    name: &str,
+) -> Result<(), (String, &'static str)> {
+    let mechanism = SaslMechanism::parse("", name).map_err(|_| match name {
+        "GSSAPI" => (
+            "Kerberos (GSSAPI) is not supported".to_owned(),
+            advice::KERBEROS,
+        ),
+        _ => (
+            format!("the SASL mechanism {name} is not supported"),
+            "Move its clients to SCRAM, OAUTHBEARER or PLAIN, then remove the mechanism.",
+        ),
+    })?;
+    let java = JavaEnvironment::default();
+    let options = SaslOptions::of_listener(config, &java, listener, mechanism);
+    options.map(drop).map_err(|error| {
+        let remedy = "Use only the login modules and callback handlers that come with Apache \
+                      Kafka, with the users in SCRAM or in the JAAS entry.";
+        (error.message, remedy)
+    })
+}
+
+/// Warns of an option that was set at run time, but that a start reads only from its file.
+pub(super) fn check_dynamic_option(name: &str, place: &str, report: &mut Report) {
+    if ["listeners", "listener.security.protocol.map"].contains(&name) || is_sasl_option(name) {
+        report.add(
+            Severity::Warning,
+            place,
+            format_args!("{name} was set at run time, and applies only from server.properties"),
+            "Write the same value into the file of the node.",
+        );
+    }
+}

@@ -1,0 +1,163 @@
+//! The findings of a check, their text and the exit code. Equal findings of several nodes or topics
+//! are one finding with several places.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Display};
+
+use crate::base::examples::Examples;
+use crate::base::version::RELEASE;
+use crate::tools::printable;
+
+/// The kinds of findings, in the order of the report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Severity {
+    /// A node would not start, or records or access control would be lost.
+    Blocker,
+    /// Something could not be read, and may hide a blocker.
+    Unchecked,
+    /// A node would start, and something would lose its effect.
+    Warning,
+    Note,
+}
+
+impl Severity {
+    fn label(self) -> &'static str {
+        match self {
+            Self::Blocker => "BLOCKER",
+            Self::Unchecked => "UNCHECKED",
+            Self::Warning => "WARNING",
+            Self::Note => "NOTE",
+        }
+    }
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Finding {
+    severity: Severity,
+    problem: String,
+    remedy: String,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Report {
+    /// What has been read.
+    subjects: Vec<String>,
+    findings: BTreeMap<Finding, Vec<String>>,
+}
+
+impl Report {
+    pub(super) fn add_subject(&mut self, subject: String) {
+        if !self.subjects.contains(&subject) {
+            self.subjects.push(subject);
+        }
+    }
+
+    pub(super) fn add(
+        &mut self,
+        severity: Severity,
+        place: &str,
+        problem: impl Display,
+        remedy: impl Display,
+    ) {
+        let finding = Finding {
+            severity,
+            problem: problem.to_string(),
+            remedy: remedy.to_string(),
+        };
+        let places = self.findings.entry(finding).or_default();
+        if places.last().is_none_or(|last| last != place) {
+            places.push(place.to_owned());
+        }
+    }
+
+    fn count(&self, severity: Severity) -> usize {
+        let findings = self.findings.keys();
+        findings.filter(|it| it.severity == severity).count()
+    }
+
+    /// 0 if this release can take over, 1 if it cannot, 2 if that is not known.
+    pub(super) fn exit_code(&self) -> u8 {
+        match (
+            self.count(Severity::Blocker),
+            self.count(Severity::Unchecked),
+        ) {
+            (1.., _) => 1,
+            (0, 1..) => 2,
+            (0, 0) => 0,
+        }
+    }
+}
+
+impl Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for subject in &self.subjects {
+            writeln!(f, "Checked: {}", printable(subject))?;
+        }
+        for (finding, places) in &self.findings {
+            // An operator has to visit every place of a blocker.
+            let places = match finding.severity == Severity::Blocker {
+                true => places.join(", "),
+                false => Examples::from_iter(places).to_string(),
+            };
+            let label = finding.severity.label();
+            writeln!(f, "\n{label}: {}", printable(&finding.problem))?;
+            writeln!(f, "  Where: {}", printable(&places))?;
+            writeln!(f, "  To do: {}", printable(&finding.remedy))?;
+        }
+        let verdict = match self.exit_code() {
+            0 => format!("Barnabas {RELEASE} can take over."),
+            1 => format!("Barnabas {RELEASE} cannot take over."),
+            _ => "The check is incomplete.".to_owned(),
+        };
+        let [blockers, unchecked, warnings] =
+            [Severity::Blocker, Severity::Unchecked, Severity::Warning].map(|it| self.count(it));
+        writeln!(
+            f,
+            "\n{verdict} Blockers: {blockers}, unchecked: {unchecked}, warnings: {warnings}."
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_gravest_finding_decides_the_exit_code() {
+        let mut report = Report::default();
+        for (severity, code, verdict) in [
+            (Severity::Note, 0, "can take over."),
+            (Severity::Warning, 0, "can take over."),
+            (Severity::Unchecked, 2, "is incomplete."),
+            (Severity::Blocker, 1, "cannot take over."),
+        ] {
+            report.add(severity, "here", "a problem", "a remedy");
+            assert_eq!(report.exit_code(), code);
+            assert!(report.to_string().contains(verdict), "{report}");
+        }
+    }
+
+    #[test]
+    fn equal_findings_are_joined_and_only_blockers_list_all_places() {
+        let mut report = Report::default();
+        for place in ["a", "a", "b", "c", "d", "e", "f", "g"] {
+            report.add(Severity::Warning, place, "lost", "replace it");
+            report.add(Severity::Blocker, place, "refused", "remove it");
+        }
+        let expected = "\nBLOCKER: refused\n  Where: a, b, c, d, e, f, g\n  To do: remove it\n\
+                        \nWARNING: lost\n  Where: a, b, c, d, e and 2 more\n  To do: replace it\n";
+        assert!(report.to_string().starts_with(expected), "{report}");
+    }
+
+    #[test]
+    fn a_name_cannot_forge_a_line() {
+        let (mut report, name) = (Report::default(), "x\nBLOCKER: \u{1b}[2J");
+        report.add_subject(name.to_owned());
+        report.add(Severity::Warning, name, name, name);
+        let text = report.to_string();
+        assert!(
+            !text.contains("\nBLOCKER") && !text.contains('\u{1b}'),
+            "{text}"
+        );
+    }
+}

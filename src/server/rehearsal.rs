@@ -1,0 +1,121 @@
+//! The steps of a start that only read, for `barnabas check`. A start ends at the first refusal;
+//! here every step runs. No step writes, takes a lock or opens a socket, so another process may be
+//! running on the same directories.
+
+use super::authentication::NodeSasl;
+use super::declared::Declarations;
+use super::fault::Fault;
+use super::preflight::{self, StartPlan};
+use super::{authorization, membership, security_hints};
+use crate::config::{BrokerConfig, Membership};
+use crate::log::layout::META_PROPERTIES;
+use crate::metadata::image::MetadataImage;
+use crate::os::disk::Disk;
+use crate::quorum::MetadataCopy;
+use crate::security::tls::TlsListeners;
+
+/// A step that can refuse a start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Step {
+    Authorizer,
+    DeclaredResources,
+    Directories,
+    Tls,
+    Sasl,
+}
+
+/// What a start would find. Its warnings go to the log.
+#[derive(Default)]
+pub(crate) struct Rehearsal {
+    /// Each message is the one with which the start would end.
+    pub(crate) refusals: Vec<(Step, String)>,
+    /// The metadata in the directories; `None` if these are refused or not formatted.
+    pub(crate) metadata: Option<MetadataImage>,
+    /// The parts of the metadata log that could not be read.
+    pub(crate) damage: Vec<String>,
+}
+
+impl Rehearsal {
+    pub(crate) fn run(config: &BrokerConfig) -> Self {
+        let mut rehearsal = Self::default();
+        security_hints::warn_of_ineffective_options(config);
+        rehearsal.note(Step::Authorizer, authorization::new_authorizer(config));
+        let has_authorizer = !config.authorizer_class_name.trim().is_empty();
+        let declared = Declarations::read(config, has_authorizer);
+        rehearsal.note(Step::DeclaredResources, declared);
+        let membership = rehearsal.read_directories(config);
+        let membership = membership.unwrap_or_else(|| presumed_membership(config));
+        let tls = TlsListeners::load(config);
+        let tls = tls.and_then(|tls| tls.check_between_nodes(config, membership));
+        let tls = tls.map_err(|(listener, source)| Fault::Tls { listener, source });
+        rehearsal.note(Step::Tls, tls);
+        let sasl = NodeSasl::load(config, membership.is_only_voter());
+        rehearsal.note(Step::Sasl, sasl);
+        rehearsal
+    }
+
+    fn read_directories(&mut self, config: &BrokerConfig) -> Option<Membership> {
+        let dir = Disk.absolute(config.metadata_dir().unwrap_or_default().as_ref());
+        let is_formatted = Disk.exists(&dir.join(META_PROPERTIES));
+        let plan = match preflight::check(config) {
+            // The file may be checked on another machine than that of its node.
+            Err(fault) if !is_formatted && is_about_formatting(&fault) => return None,
+            checked => self.note(Step::Directories, checked)?,
+        };
+        if is_formatted {
+            self.read_metadata(&plan);
+        }
+        Some(plan.membership)
+    }
+
+    fn read_metadata(&mut self, plan: &StartPlan) {
+        let copy = MetadataCopy::read(Disk, &plan.metadata_dir);
+        let Some(mut copy) = self.note(Step::Directories, copy) else {
+            return;
+        };
+        if copy.image.features.enabled_levels().next().is_none() {
+            for record in plan.bootstrap_records.iter().flatten() {
+                // Levels and users contradict nothing in an empty image.
+                let _ = copy.image.replay(record);
+            }
+        }
+        (self.metadata, self.damage) = (Some(copy.image), copy.damage);
+    }
+
+    fn note<T>(&mut self, step: Step, result: Result<T, impl ToString>) -> Option<T> {
+        let refuse = |fault| self.refusals.push((step, ToString::to_string(&fault)));
+        result.map_err(refuse).ok()
+    }
+}
+
+/// The refusal for misspelled options, which needs neither the files nor the directories of a node.
+pub(crate) fn check_option_names(config: &BrokerConfig) -> Result<(), String> {
+    preflight::check_names(config, presumed_membership(config)).map_err(|fault| fault.to_string())
+}
+
+/// The membership that the options suggest. Only the directories can prove it.
+fn presumed_membership(config: &BrokerConfig) -> Membership {
+    let controllers = config
+        .voters
+        .len()
+        .max(config.bootstrap_controllers().count());
+    match (
+        config.roles.controller && controllers <= 1,
+        config.roles.broker,
+    ) {
+        (true, true) => Membership::Alone,
+        (true, false) => Membership::OnlyController,
+        (false, _) => Membership::Member,
+    }
+}
+
+/// Whether a start is refused only because it would have to format its directories.
+fn is_about_formatting(fault: &preflight::Fault) -> bool {
+    use preflight::Fault;
+    matches!(
+        fault,
+        Fault::NoClusterId(None)
+            | Fault::FormattingDisabled(_)
+            | Fault::Membership(membership::Fault::NotFormattedAsVoter(None))
+    )
+}
