@@ -511,6 +511,31 @@ mod tests {
         assert_eq!(seen.len(), 16);
     }
 
+    /// The classes of Kafka 4.4.0 wrote these values.
+    #[test]
+    fn assignment_epochs_and_timestamps_have_the_bytes_of_kafka() {
+        let target = unhex("00000007010008000001a0c4506c7b");
+        let target: ConsumerGroupTargetAssignmentMetadataValue =
+            codec::decode(&target, 0, true).unwrap();
+        assert_eq!(target.assignment_timestamp, 1_790_000_000_123);
+
+        let bytes = unhex(
+            "00000007000000060102000000000000000100000000000000020300000000000000030100090300\
+             0000020000000602000000000000000300000000000000040200000001010005020000000500",
+        );
+        let current: ConsumerGroupCurrentMemberAssignmentValue =
+            codec::decode(&bytes, 0, true).unwrap();
+        let epochs = |topics: &[OwnedTopicPartitions]| topics[0].assignment_epochs.clone();
+        assert_eq!(epochs(&current.assigned_partitions), Some(vec![2, 6]));
+        assert_eq!(
+            epochs(&current.partitions_pending_revocation),
+            Some(vec![5])
+        );
+        let mut written = Vec::new();
+        codec::encode(&current, 0, true, &mut written);
+        assert_eq!(written, bytes);
+    }
+
     #[test]
     fn records_survive_an_encoding_round_trip() {
         for (_, _, key, value) in records() {
