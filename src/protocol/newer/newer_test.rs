@@ -157,7 +157,11 @@ fn truncated_messages_are_refused_and_mutated_ones_cause_no_panic() {
     #[expect(clippy::extra_unused_type_parameters, reason = "all checks take both")]
     fn check<M: Declared, T>() {
         let mut random = TestRng(1);
-        for sample in samples::<M>() {
+        // The first versions of ApiVersions have no fields.
+        for sample in samples::<M>()
+            .into_iter()
+            .filter(|it| !it.with_values.is_empty())
+        {
             let (bytes, version) = (sample.with_values, sample.version);
             for end in 0..bytes.len() {
                 assert!(request::decode::<M>(&bytes.slice(..end), version).is_err());
@@ -202,7 +206,7 @@ fn the_messages_of_the_crate_have_the_bytes_of_kafka_in_their_newest_version() {
         assert_eq!(newest.version, M::VERSIONS.max);
         let message: M = request::decode(&newest.with_values, newest.version).unwrap();
         assert_eq!(encoded(&message, newest.version), newest.with_values);
-        assert!(message.compute_size(newest.version + 1).is_err());
+        assert!(request::decode::<M>(&newest.with_values, newest.version + 1).is_err());
     }
     check::<ApiVersionsResponse>();
     check::<ListOffsetsRequest>();

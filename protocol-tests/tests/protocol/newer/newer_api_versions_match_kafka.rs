@@ -2,6 +2,7 @@
 
 use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::recording::{Key, assert_same_as_kafka, functions_in};
+use protocol_tests::tool_comparison::prepare_node;
 use protocol_tests::tools::run_java_source;
 use protocol_tests::transcript::Transcript;
 use protocol_tests::wire::{Connection, api_versions};
@@ -9,17 +10,25 @@ use protocol_tests::{Broker, BrokerKind, KafkaRelease};
 
 const SOURCE: &str = include_str!("newer_api_versions_match_kafka.rs");
 
+/// Starts a node that has a controller listener.
+fn start_node(kind: BrokerKind, settings: &[(&str, &str)]) -> Broker {
+    let mut node = prepare_node(kind, settings);
+    node.use_kafka_settings();
+    node.restart();
+    node
+}
+
 #[test]
 fn api_versions_lists_what_kafka_4_4_lists() {
     KafkaRelease::V4_4.select();
-    let key = Key::of_kafka().with_source(&functions_in(SOURCE, &["list_apis"]));
+    let key = Key::of_kafka().with_source(&functions_in(SOURCE, &["start_node", "list_apis"]));
     assert_same_as_kafka("newer_api_list", key, list_apis);
 }
 
 fn list_apis(kind: BrokerKind) -> Transcript {
     /// Vote, BeginQuorumEpoch, EndQuorumEpoch and UpdateRaftVoter.
     const BETWEEN_VOTERS: [i16; 4] = [52, 53, 54, 82];
-    let node = Broker::start_kind(kind, &[]);
+    let node = start_node(kind, &[]);
     let mut transcript = Transcript::default();
     for (role, port) in [
         ("broker", node.port()),
@@ -48,7 +57,10 @@ fn list_apis(kind: BrokerKind) -> Transcript {
 fn requests_in_newer_versions_get_the_responses_of_kafka_4_4() {
     KafkaRelease::V4_4.select();
     let key = Key::of_kafka()
-        .with_source(&functions_in(SOURCE, &["send_newer_requests"]))
+        .with_source(&functions_in(
+            SOURCE,
+            &["start_node", "send_newer_requests"],
+        ))
         .with_source(include_str!("../../../java/4.4/NewerRequests.java"));
     assert_same_as_kafka("newer_requests", key, send_newer_requests);
 }
@@ -61,7 +73,7 @@ fn send_newer_requests(kind: BrokerKind) -> Transcript {
         ("group.consumer.max.assignment.interval.ms", "600000"),
         ("group.consumer.session.timeout.ms", "60000"),
     ];
-    let node = Broker::start_kind(kind, &settings);
+    let node = start_node(kind, &settings);
     if kind == BrokerKind::Barnabas {
         let server = node.bootstrap();
         let upgrade = [

@@ -36,10 +36,22 @@ const ON_PURPOSE: &[(&str, &str)] = &[
         "txn-mixed/broker api, no transactions",
         "an empty response; Kafka never responds",
     ),
+    (
+        "consumer-life/commit with an older epoch",
+        "the member has had the partition since that epoch, which suffices from Kafka 4.3 on",
+    ),
+    (
+        "frame-api-versions/v5 answered as v0",
+        "version 5 exists from Kafka 4.4 on, and this request lacks its fields",
+    ),
+    (
+        "frame-closed/OffsetCommit v10 unstable",
+        "version 10 is stable from Kafka 4.2 on",
+    ),
 ];
 
 /// The number of probes that Barnabas matches.
-const MATCHES: usize = 1041;
+const MATCHES: usize = 1038;
 
 /// The scenarios that race with short timeouts or pauses in the recording, which a stall can outlast.
 const TIMED: &[&str] = &[
