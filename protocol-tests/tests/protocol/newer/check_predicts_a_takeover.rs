@@ -141,7 +141,7 @@ fn a_running_kafka_can_be_taken_over_until_its_level_is_too_high() {
     check_brokers(&node).expect(0, &[levels, reporter, of_topic, newer, "warnings: 3."]);
     check(&controller).expect(
         0,
-        &[levels, reporter, "Where: controller 1", "warnings: 2."],
+        &[levels, reporter, "Where: controller 1", "Blockers: 0,"],
     );
 
     let update = FeatureUpdateKey::default()
@@ -149,8 +149,8 @@ fn a_running_kafka_can_be_taken_over_until_its_level_is_too_high() {
         .with_max_version_level(34);
     let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
     assert_eq!(client.call(2, &request).error_code, 0);
-    node.wait_until("the broker has the level", || {
-        check_brokers(&node).code != 0
+    node.wait_until("both roles have the level", || {
+        check_brokers(&node).code != 0 && check(&controller).code != 0
     });
     let lacking = ["lacks metadata.version 34", "--feature metadata.version=33"];
     for verdict in [check_file(&node), check_brokers(&node), check(&controller)] {
