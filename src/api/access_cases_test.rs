@@ -60,6 +60,11 @@ use crate::protocol::newer::share_offsets::{self, DescribeShareGroupOffsetsReque
 use crate::protocol::newer::share_state::{
     ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
 };
+use crate::protocol::newer::streams::{Subtopology, Topology};
+use crate::protocol::newer::streams_describe::{
+    StreamsGroupDescribeRequest, StreamsGroupTopologyDescriptionUpdateRequest,
+};
+use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
 use crate::protocol::newer::txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
@@ -117,6 +122,27 @@ macro_rules! cases {
             alternatives: &[$($($other),+)?],
         }),+]
     };
+}
+
+/// The first heartbeat of a member of the streams group `g`, which reads the topic `t`.
+pub(super) fn streams_join() -> StreamsGroupHeartbeatRequest {
+    let subtopology = Subtopology {
+        source_topics: vec!["t".into()],
+        ..Default::default()
+    };
+    StreamsGroupHeartbeatRequest {
+        group_id: "g".into(),
+        member_id: "m".into(),
+        rebalance_timeout_ms: 1000,
+        topology: Some(Topology {
+            epoch: 0,
+            subtopologies: vec![subtopology],
+        }),
+        active_tasks: Some(Vec::new()),
+        standby_tasks: Some(Vec::new()),
+        warmup_tasks: Some(Vec::new()),
+        ..Default::default()
+    }
 }
 
 fn latest_version<R: Request>() -> i16 {
@@ -440,6 +466,18 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
         ShareGroupDescribeRequest: ShareGroupDescribeRequest::default()
             .with_group_ids(vec![group()]);
             ["DESCRIBE group g"] => [GroupAuthorizationFailed];
+        StreamsGroupHeartbeatRequest: streams_join();
+            ["READ group g", "DESCRIBE topic t"] => [GroupAuthorizationFailed];
+        StreamsGroupDescribeRequest: StreamsGroupDescribeRequest {
+                group_ids: vec!["g".into()],
+                ..Default::default()
+            };
+            ["DESCRIBE group g"] => [GroupAuthorizationFailed];
+        StreamsGroupTopologyDescriptionUpdateRequest: StreamsGroupTopologyDescriptionUpdateRequest {
+                group_id: "g".into(),
+                ..Default::default()
+            };
+            ["READ group g"] => [GroupAuthorizationFailed];
         DescribeShareGroupOffsetsRequest: DescribeShareGroupOffsetsRequest {
                 groups: vec![share_offsets::DescribeShareGroupOffsetsRequestGroup {
                     group_id: "g".into(),

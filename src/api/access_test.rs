@@ -10,6 +10,7 @@ use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
 use tokio::sync::watch;
 
+use super::access_cases_test::streams_join;
 use super::access_cases_test::{
     Case, alter_share_offsets, cases, decode_response, further_cases, id_of_t, offset_commit,
     request_frame, share_fetch, text, topic,
@@ -31,7 +32,7 @@ use crate::coordinator::lag::LagLookup;
 use crate::coordinator::testkit::{NODE_ID, TestGroupNode, new_topic_records, topic_id};
 use crate::coordinator::txn::requests::InitProducer;
 use crate::machine::{Now, driver};
-use crate::metadata::image::features::{GROUP_VERSION, SHARE_VERSION};
+use crate::metadata::image::features::{GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION};
 use crate::metadata::image::quotas::quota_record;
 use crate::metadata::record::tests::decode_hex;
 use crate::metadata::record::{DelegationTokenRecord, FeatureLevelRecord, Record};
@@ -45,6 +46,8 @@ use crate::protocol::error::ErrorCode::{
     self, DelegationTokenAuthorizationFailed, TopicAuthorizationFailed,
 };
 use crate::protocol::newer::share_acknowledge::{AcknowledgementBatch, ShareAcknowledgeRequest};
+use crate::protocol::newer::streams::TopicInfo;
+use crate::protocol::newer::streams_describe::StreamsGroupDescribeRequest;
 use crate::quorum::{self, PublishedImage, Quorum};
 use crate::security::acl::{Acl, AclIndex, CLUSTER_NAME, Operation};
 use crate::security::authorizer::Authorizer;
@@ -136,13 +139,17 @@ impl TestBroker {
             name: SHARE_VERSION.into(),
             feature_level: 1,
         };
+        let streams_level = FeatureLevelRecord {
+            name: STREAMS_VERSION.into(),
+            feature_level: 1,
+        };
         let token = DelegationTokenRecord {
             owner: "User:bob".into(),
             requester: "User:eve".into(),
             token_id: "k".into(),
             ..Default::default()
         };
-        let mut records = vec![level.into(), token.into()];
+        let mut records = vec![level.into(), streams_level.into(), token.into()];
         records.push(share_level.into());
         records.extend(quotas);
         records.extend(new_topic_records("t", id_of_t(), 1));
@@ -231,6 +238,8 @@ impl TestBroker {
             fetch_sessions: FetchSessionCache::new(10),
             reachability: Default::default(),
             creation_failures: Default::default(),
+            streams_topics: Default::default(),
+            streams_upgrade: Default::default(),
             declared_topics: Default::default(),
             client_metrics: ClientMetrics::new(metadata.subscribe(), false, 0),
         };
@@ -488,6 +497,31 @@ async fn refusals_equal_those_of_kafka() {
         let kafkas = without_java_object(&(case.format_response)(kafkas.into(), version));
         let name = find_api(APIS, key).unwrap().name();
         assert_eq!(ours, kafkas, "{name} v{version}");
+    }
+}
+
+#[tokio::test]
+async fn a_streams_group_shows_no_hidden_topic_and_creates_no_forbidden_one() {
+    let broker = TestBroker::new(EVERYTHING).await;
+    let mut join = streams_join();
+    let changelog = TopicInfo {
+        name: "log".into(),
+        ..TopicInfo::default()
+    };
+    join.topology.as_mut().unwrap().subtopologies[0].state_changelog_topics = vec![changelog];
+    broker.set_acls(EVERYTHING, &["CREATE cluster", "CREATE topic log"]);
+    let status = broker.send(&join).await.status.unwrap().pop().unwrap();
+    let expected = "Internal topics are missing: log; Unauthorized to CREATE on topics log.";
+    assert_eq!(status.status_detail, expected);
+    let describe = StreamsGroupDescribeRequest {
+        group_ids: vec![join.group_id.clone()],
+        ..Default::default()
+    };
+    let hidden = TopicAuthorizationFailed.code();
+    for (topic, code) in [("u", 0), ("t", hidden), ("log", hidden)] {
+        broker.set_acls(EVERYTHING, &[&format!("DESCRIBE topic {topic}")]);
+        assert_eq!(broker.send(&describe).await.groups[0].error_code, code);
+        assert_eq!(broker.send(&join).await.error_code, code);
     }
 }
 

@@ -45,6 +45,7 @@ use super::state::creation_failures::CreationFailures;
 use super::state::fetch_session::FetchSessionCache;
 use super::state::producer_ids::ProducerIdPool;
 use super::state::reachability::{self, ReachabilityHints, ip_to_string};
+use super::state::streams_topics::StreamsTopics;
 use super::stats::RequestStats;
 use super::text::{invalid_request, to_arc_str};
 use super::throttle::ClientThrottle;
@@ -103,6 +104,9 @@ pub(crate) struct BrokerServices {
     pub(crate) fetch_sessions: FetchSessionCache,
     pub(crate) reachability: Arc<ReachabilityHints>,
     pub(crate) creation_failures: CreationFailures,
+    pub(crate) streams_topics: StreamsTopics,
+    /// Held while this node raises `streams.version`.
+    pub(crate) streams_upgrade: tokio::sync::Mutex<()>,
     /// The declared topics by name, which an automatic creation must not give the defaults.
     pub(crate) declared_topics: HashMap<String, CreatableTopic>,
     pub(crate) client_metrics: Arc<ClientMetrics>,

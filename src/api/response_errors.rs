@@ -11,6 +11,10 @@ use crate::protocol::newer::list_offsets::ListOffsetsResponse;
 use crate::protocol::newer::offsets::TxnOffsetCommitResponse;
 use crate::protocol::newer::share_acknowledge::ShareAcknowledgeResponse;
 use crate::protocol::newer::share_offsets::DescribeShareGroupOffsetsResponse;
+use crate::protocol::newer::streams_describe::{
+    StreamsGroupDescribeResponse, StreamsGroupTopologyDescriptionUpdateResponse,
+};
+use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatResponse;
 use crate::protocol::newer::txn_markers::WriteTxnMarkersResponse;
 use crate::protocol::produce::ProduceResponseFrame;
 use crate::protocol::share_fetch_frame::ShareFetchFrame;
@@ -123,6 +127,9 @@ error_paths! {
     SaslHandshakeResponse: error_code;
     ShareGroupDescribeResponse: groups.error_code;
     ShareGroupHeartbeatResponse: error_code;
+    StreamsGroupDescribeResponse: groups.error_code;
+    StreamsGroupHeartbeatResponse: error_code;
+    StreamsGroupTopologyDescriptionUpdateResponse: error_code;
     SyncGroupResponse: error_code;
     TxnOffsetCommitResponse: topics.partitions.error_code;
     UnregisterBrokerResponse: error_code;

@@ -55,6 +55,10 @@ use crate::protocol::newer::share_offsets::DescribeShareGroupOffsetsRequest;
 use crate::protocol::newer::share_state::{
     ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
 };
+use crate::protocol::newer::streams_describe::{
+    StreamsGroupDescribeRequest, StreamsGroupTopologyDescriptionUpdateRequest,
+};
+use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
 use crate::protocol::newer::txn_markers::WriteTxnMarkersRequest;
 use crate::protocol::voter::VoterMessageRequest;
 
@@ -253,9 +257,12 @@ apis! {
     WriteShareGroupStateRequest         85 [0..=1]                 Broker; groups::share_state::serve::<WriteState>;
     DeleteShareGroupStateRequest        86 [0..=0]                 Broker; groups::share_state::serve::<DeleteState>;
     ReadShareGroupStateSummaryRequest   87 [0..=1]                 Broker; groups::share_state::serve::<ReadSummary>;
+    StreamsGroupHeartbeatRequest        88 [0..=1]                 Broker; groups::streams::heartbeat;
+    StreamsGroupDescribeRequest         89 [0..=1]                 Broker; groups::streams::describe;
     DescribeShareGroupOffsetsRequest    90 [0..=1]                 Broker; groups::share_offsets::describe;
     AlterShareGroupOffsetsRequest       91 [0..=0]                 Broker; groups::share_offsets::alter;
     DeleteShareGroupOffsetsRequest      92 [0..=0]                 Broker; groups::share_offsets::delete;
+    StreamsGroupTopologyDescriptionUpdateRequest 93 [0..=0]        Broker; groups::streams::update_description;
     VoterMessageRequest              16962 [0..=0]                 Controller; cluster::metadata_log::voter_message;
 }
 

@@ -43,6 +43,10 @@ use crate::protocol::newer::list_offsets::ListOffsetsResponse;
 use crate::protocol::newer::offsets::TxnOffsetCommitResponse;
 use crate::protocol::newer::share_acknowledge::ShareAcknowledgeResponse;
 use crate::protocol::newer::share_offsets::DescribeShareGroupOffsetsResponse;
+use crate::protocol::newer::streams_describe::{
+    StreamsGroupDescribeResponse, StreamsGroupTopologyDescriptionUpdateResponse,
+};
+use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatResponse;
 use crate::protocol::newer::txn_markers::WriteTxnMarkersResponse;
 use crate::protocol::produce::ProduceResponseFrame;
 use crate::protocol::share_fetch_frame::ShareFetchFrame;
@@ -81,6 +85,8 @@ macro_rules! without_throttle_time {
 with_throttle_time! {
     AlterShareGroupOffsetsResponse DeleteShareGroupOffsetsResponse DescribeShareGroupOffsetsResponse
     ShareGroupDescribeResponse ShareGroupHeartbeatResponse
+    StreamsGroupDescribeResponse StreamsGroupHeartbeatResponse
+    StreamsGroupTopologyDescriptionUpdateResponse
     AlterClientQuotasResponse
     AlterConfigsResponse AlterPartitionReassignmentsResponse AlterReplicaLogDirsResponse
     ApiVersionsResponse ConsumerGroupDescribeResponse ConsumerGroupHeartbeatResponse

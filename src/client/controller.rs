@@ -11,6 +11,7 @@ use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AlterPartitionRequest, AssignReplicasToDirsRequest,
     BrokerHeartbeatRequest, BrokerRegistrationRequest, ControllerRegistrationRequest,
     CreateTopicsRequest, DescribeAclsRequest, DescribeQuorumRequest, EnvelopeRequest,
+    UpdateFeaturesRequest,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use parking_lot::Mutex;
@@ -210,6 +211,7 @@ macro_rules! with_one_error_code {
 with_one_error_code! {
     AllocateProducerIdsRequest AssignReplicasToDirsRequest BrokerHeartbeatRequest
     BrokerRegistrationRequest ControllerRegistrationRequest DescribeAclsRequest EnvelopeRequest
+    UpdateFeaturesRequest
 }
 
 impl ControllerRequest for AlterPartitionRequest {

@@ -14,7 +14,8 @@ use super::services::LedPartition;
 use super::share_progress;
 use crate::base::{TopicId, TopicPartition};
 use crate::coordinator::group::requests::{
-    DescribeConsumerGroups, DescribeGroups, DescribeShareGroups, FetchOffsets, RequestedTopic,
+    DescribeConsumerGroups, DescribeGroups, DescribeShareGroups, DescribeStreamsGroups,
+    FetchOffsets, RequestedTopic,
 };
 use crate::metadata::image::MetadataImage;
 use crate::replica::partition::Partition;
@@ -31,41 +32,48 @@ pub(super) async fn check_stable(
     let (state, count) = state_of(cluster, group).await?;
     let is_reached = match members {
         Some(0) => count == 0,
-        Some(_) | None => state == "Stable" && members.is_none_or(|it| it == count),
+        Some(_) | None => &*state == "Stable" && members.is_none_or(|it| it == count),
     };
     if is_reached {
         return share_progress::check_started(cluster, group).await;
     }
     let reason = format!("the group is {state} with {count} members");
     Err(Pending::new(reason)
-        .with("state", state)
+        .with("state", &*state)
         .with("members", count))
 }
 
 /// The state of a group of any type, and the number of its members.
-async fn state_of(cluster: &Cluster, group: &Arc<str>) -> Result<(&'static str, usize), Pending> {
+async fn state_of(cluster: &Cluster, group: &Arc<str>) -> Result<(Arc<str>, usize), Pending> {
     let groups = vec![group.clone()];
     let classic = DescribeGroups {
         groups: groups.clone(),
     };
     let described = cluster.send_to_group(group, classic).await?;
     if let Some(Ok(found)) = described.and_then(|mut it| it.pop()) {
-        return Ok((found.state, found.members.len()));
+        return Ok((found.state.into(), found.members.len()));
     }
     let consumer = DescribeConsumerGroups {
         groups: groups.clone(),
     };
     let described = cluster.send_to_group(group, consumer).await?;
     if let Some(Ok(found)) = described.and_then(|mut it| it.pop()) {
-        return Ok((found.state, found.members.len()));
+        return Ok((found.state.into(), found.members.len()));
+    }
+    let streams = DescribeStreamsGroups {
+        groups: groups.clone(),
+    };
+    let described = cluster.send_to_group(group, streams).await?;
+    if let Some(Ok(found)) = described.and_then(|mut it| it.pop()) {
+        return Ok((found.group_state, found.members.len()));
     }
     let described = cluster
         .send_to_group(group, DescribeShareGroups { groups })
         .await?;
     Ok(match described.and_then(|mut it| it.pop()) {
-        Some(Ok(found)) if !found.is_assigned => ("Assigning", found.members.len()),
-        Some(Ok(found)) => (found.state, found.members.len()),
-        Some(Err(_)) | None => ("Dead", 0),
+        Some(Ok(found)) if !found.is_assigned => ("Assigning".into(), found.members.len()),
+        Some(Ok(found)) => (found.state.into(), found.members.len()),
+        Some(Err(_)) | None => ("Dead".into(), 0),
     })
 }
 

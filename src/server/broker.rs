@@ -187,6 +187,8 @@ impl Broker {
             producer_ids: Default::default(),
             reachability: Default::default(),
             creation_failures: Default::default(),
+            streams_topics: Default::default(),
+            streams_upgrade: Default::default(),
             declared_topics,
             client_metrics: ClientMetrics::new(
                 node.applied.subscribe(),

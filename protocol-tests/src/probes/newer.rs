@@ -18,7 +18,12 @@ const VERSIONS: &[(&str, i16, i16)] = &[
     ("ShareAcknowledge", 79, 2),
     ("WriteShareGroupState", 85, 1),
     ("ReadShareGroupStateSummary", 87, 1),
+    ("StreamsGroupHeartbeat", 88, 0),
+    ("StreamsGroupHeartbeat", 88, 1),
+    ("StreamsGroupDescribe", 89, 0),
+    ("StreamsGroupDescribe", 89, 1),
     ("DescribeShareGroupOffsets", 90, 1),
+    ("StreamsGroupTopologyDescriptionUpdate", 93, 0),
 ];
 
 /// Returns the key, the version and the body of requests that Kafka's classes have serialized.

@@ -195,7 +195,10 @@ pub(in crate::api) async fn update_features(
     ctx: ControllerContext,
     request: Arc<UpdateFeaturesRequest>,
 ) -> Result<Reply<UpdateFeaturesResponse>, Refusal> {
-    ctx.authorize_on_cluster(Operation::Alter)?;
+    // A node that is alone raises `streams.version` with no client's permission.
+    if !matches!(ctx.origin, RequestOrigin::ThisNode) {
+        ctx.authorize_on_cluster(Operation::Alter)?;
+    }
     let updates = request.feature_updates.iter();
     let updates = updates.map(|update| to_feature_update(ctx.version, update));
     let controller_request = UpdateFeatures {

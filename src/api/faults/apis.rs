@@ -19,6 +19,10 @@ use crate::protocol::newer::api_versions::ApiVersionsRequest;
 use crate::protocol::newer::delete_groups::DeleteGroupsRequest;
 use crate::protocol::newer::list_offsets::ListOffsetsRequest;
 use crate::protocol::newer::offsets::{OffsetCommitRequest, TxnOffsetCommitRequest};
+use crate::protocol::newer::streams_describe::{
+    StreamsGroupDescribeRequest, StreamsGroupTopologyDescriptionUpdateRequest,
+};
+use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
 
 const TRANSACTION: Field = Field::TransactionalId;
 
@@ -69,6 +73,8 @@ whole! {
     RemoveRaftVoterRequest;
     RenewDelegationTokenRequest;
     ShareGroupHeartbeatRequest [Group] |it| Part::of_group(&it.group_id);
+    StreamsGroupHeartbeatRequest [Group] |it| Part::of_group(&it.group_id);
+    StreamsGroupTopologyDescriptionUpdateRequest [Group] |it| Part::of_group(&it.group_id);
     SyncGroupRequest [Group] |it| Part::of_group(&it.group_id);
     UnregisterBrokerRequest;
     UpdateFeaturesRequest;
@@ -110,6 +116,7 @@ by_item! {
     IncrementalAlterConfigsRequest TOPICS_OR_GROUPS, resources => responses,
         |it| resource_part(it.resource_type, &it.resource_name);
     ShareGroupDescribeRequest &[&[Group]], group_ids => groups, |it| Part::of_group(it);
+    StreamsGroupDescribeRequest &[&[Group]], group_ids => groups, |it| Part::of_group(it);
 }
 
 /// Requests with `topics`, whose partitions have one result each. A row has the part above the

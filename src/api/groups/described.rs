@@ -1,4 +1,4 @@
-//! The permissions and errors that ConsumerGroupDescribe and ShareGroupDescribe have in common.
+//! The permissions and errors that the descriptions of consumer, share and streams groups have in common.
 
 use std::sync::Arc;
 

@@ -5,7 +5,10 @@
 //! - `consumer`: the consumer group protocol of KIP-848.
 //! - `share`: the members of share groups.
 //! - `share_offsets`: the start offsets of share groups.
-//! - `described`: what the descriptions of consumer groups and share groups have in common.
+//! - `streams`: the members and descriptions of streams groups.
+//! - `streams_level`: whether streams groups are served.
+//! - `streams_topics`: creates the internal topics of streams groups.
+//! - `described`: what the descriptions of consumer, share and streams groups have in common.
 //! - `offsets`: commits and deletes offsets.
 //! - `offset_fetch`: fetches offsets.
 //! - `share_state`: the APIs of the share coordinator.
@@ -19,3 +22,6 @@ pub(super) mod offsets;
 pub(super) mod share;
 pub(super) mod share_offsets;
 pub(super) mod share_state;
+pub(super) mod streams;
+mod streams_level;
+mod streams_topics;

@@ -5,6 +5,7 @@
 //! - `reachability`: the address that clients get, and whether they come back to it.
 //! - `advertised`: the addresses that clients of `barnabas dev` get.
 //! - `creation_failures`: logs why a missing topic cannot be created.
+//! - `streams_topics`: the internal topics of streams groups that are being created.
 //! - `client_metrics`: the metrics that clients push.
 
 pub(crate) mod advertised;
@@ -13,3 +14,4 @@ pub(super) mod creation_failures;
 pub(crate) mod fetch_session;
 pub(super) mod producer_ids;
 pub(super) mod reachability;
+pub(super) mod streams_topics;

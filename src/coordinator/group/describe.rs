@@ -16,7 +16,10 @@ impl GroupMachine {
             filter.is_empty() || filter.contains(&value.to_ascii_lowercase())
         };
         let listed = self.groups.iter().filter(|(_, group)| {
-            passes(&req.states, group.state()) && passes(&req.types, group.kind())
+            // Kafka knows this state only by a name that its own admin client does not send.
+            let is_not_ready = || group.state() == "NotReady" && passes(&req.states, "not_ready");
+            (passes(&req.states, group.state()) || is_not_ready())
+                && passes(&req.types, group.kind())
         });
         let listed = listed.map(|(id, group)| ListedGroup {
             group: id.clone(),
@@ -61,7 +64,7 @@ impl GroupMachine {
     fn describe_group(&self, id: &Arc<str>) -> Result<DescribedGroup, Refusal> {
         let words = match self.groups.get(id) {
             Some(Group::Classic(group)) => return Ok(group.describe()),
-            Some(Group::Consumer(_) | Group::Share(_)) => {
+            Some(Group::Consumer(_) | Group::Share(_) | Group::Streams(_)) => {
                 format!("Group {id} is not a classic group.")
             }
             None => format!("Group {id} not found."),

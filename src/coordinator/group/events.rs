@@ -6,7 +6,7 @@ use std::time::Instant;
 use super::machine::{
     Deadline, Effect, EventContext, GroupMachine, JournalEntry, TIMER_RETRY_DELAY, member_deadlines,
 };
-use super::records::{GroupRecord, consumer_records, share_records};
+use super::records::{GroupRecord, consumer_records, share_records, streams_records};
 use super::requests::{Answer, DeleteTopicOffsets, Event};
 use super::state::rebalance::Reason;
 use crate::machine::{Machine, Now, Outcome, RequestId};
@@ -90,6 +90,7 @@ impl GroupMachine {
         self.finish_loading_classic_groups(&mut ctx);
         self.finish_loading_consumer_groups(&ctx);
         self.finish_loading_share_groups(&ctx);
+        self.finish_loading_streams_groups(&ctx);
         if !self.groups.is_empty() {
             self.schedule_offset_expiration(now.instant);
         }
@@ -102,6 +103,13 @@ impl GroupMachine {
             Deadline::ShareSession(group, member) => {
                 self.remove_share_member(ctx, &group, &member, Reason::SessionExpired);
             }
+            Deadline::StreamsSession(group, member) => {
+                self.remove_streams_member(ctx, &group, &member, Reason::SessionExpired);
+            }
+            Deadline::StreamsRevocation(group, member) => {
+                self.remove_streams_member(ctx, &group, &member, Reason::DidNotRevoke);
+            }
+            Deadline::StreamsInitialDelay(group) => self.end_initial_delay(ctx, &group),
             Deadline::Join(group) => self.expire_join_phase(ctx, &group),
             Deadline::Sync(group) => self.expire_sync_phase(ctx, &group),
             Deadline::OffsetExpiry => self.expire_offsets(ctx),
@@ -203,6 +211,12 @@ impl GroupMachine {
                 self.finish_share_change(ctx, req);
                 Answer::FinishShareChange(())
             }
+            Event::StreamsHeartbeat(req) => {
+                Answer::StreamsHeartbeat(self.streams_heartbeat(ctx, &req).map(Box::new))
+            }
+            Event::DescribeStreamsGroups(req) => {
+                Answer::DescribeStreamsGroups(self.describe_streams_groups(&req))
+            }
             Event::ExpireOffsets(_) => {
                 self.expire_offsets(ctx);
                 Answer::ExpireOffsets(())
@@ -221,6 +235,7 @@ impl GroupMachine {
                 self.replay_classic(&key.group, value.as_ref());
             }
             share_records!() => self.replay_share(record),
+            streams_records!() => self.replay_streams(record),
             consumer_records!() => self.replay_consumer(record),
         }
     }

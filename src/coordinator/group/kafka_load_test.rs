@@ -12,7 +12,7 @@ use super::machine::JournalEntry;
 use super::modern::members::LEAVE_GROUP_EPOCH;
 use super::records::{
     ClassicMember, ConsumerGroupCurrentMemberAssignmentValue, GroupMetadataValue, GroupRecord,
-    OwnedTopicPartitions, consumer_records, share_records,
+    OwnedTopicPartitions, consumer_records, share_records, streams_records,
 };
 use super::scenario::new_group;
 use crate::base::TopicId;
@@ -44,7 +44,7 @@ fn replay_like_kafka(records: &[&GroupRecord], how: &str) {
     }
 }
 
-/// Kafka checks the records of share groups like those of consumer groups, except for the owners of
+/// Kafka checks the records of share groups and streams groups like those of consumer groups, except for the owners of
 /// partitions.
 fn as_consumer_record(record: &GroupRecord) -> GroupRecord {
     fn blank<T: Default, U>(value: Option<U>) -> Option<T> {
@@ -67,6 +67,24 @@ fn as_consumer_record(record: &GroupRecord) -> GroupRecord {
             GroupRecord::ConsumerGroupCurrentMemberAssignment(key, blank(value))
         }
         GroupRecord::ShareGroupStatePartitionMetadata(key, value) => {
+            GroupRecord::ConsumerGroupPartitionMetadata(key, blank(value))
+        }
+        GroupRecord::StreamsGroupMemberMetadata(key, value) => {
+            GroupRecord::ConsumerGroupMemberMetadata(key, blank(value))
+        }
+        GroupRecord::StreamsGroupMetadata(key, value) => {
+            GroupRecord::ConsumerGroupMetadata(key, blank(value))
+        }
+        GroupRecord::StreamsGroupTargetAssignmentMetadata(key, value) => {
+            GroupRecord::ConsumerGroupTargetAssignmentMetadata(key, blank(value))
+        }
+        GroupRecord::StreamsGroupTargetAssignmentMember(key, value) => {
+            GroupRecord::ConsumerGroupTargetAssignmentMember(key, blank(value))
+        }
+        GroupRecord::StreamsGroupCurrentMemberAssignment(key, value) => {
+            GroupRecord::ConsumerGroupCurrentMemberAssignment(key, blank(value))
+        }
+        GroupRecord::StreamsGroupTopology(key, value) => {
             GroupRecord::ConsumerGroupPartitionMetadata(key, blank(value))
         }
         other @ (GroupRecord::OffsetCommit(..)
@@ -180,7 +198,8 @@ impl KafkaGroups {
             | GroupRecord::ConsumerGroupRegularExpression(..)
             | GroupRecord::OffsetCommit(..)
             | GroupRecord::GroupMetadata(..)
-            | share_records!() => {}
+            | share_records!()
+            | streams_records!() => {}
         }
         Ok(())
     }

@@ -71,6 +71,12 @@ pub(super) enum Deadline {
     MemberSync(Arc<str>, Arc<str>),
     /// A share group member sends no heartbeat.
     ShareSession(Arc<str>, Arc<str>),
+    /// A streams group member sends no heartbeat.
+    StreamsSession(Arc<str>, Arc<str>),
+    /// A streams group member does not revoke its tasks.
+    StreamsRevocation(Arc<str>, Arc<str>),
+    /// The first assignment of a streams group is due.
+    StreamsInitialDelay(Arc<str>),
     /// The join phase of a classic rebalance ends.
     Join(Arc<str>),
     /// The sync phase of a classic rebalance ends.
@@ -93,6 +99,9 @@ impl Deadline {
             | Self::MemberJoin(group, member)
             | Self::MemberSync(group, member) => Some((group, member)),
             Self::ShareSession(..)
+            | Self::StreamsSession(..)
+            | Self::StreamsRevocation(..)
+            | Self::StreamsInitialDelay(_)
             | Self::Join(_)
             | Self::Sync(_)
             | Self::OffsetExpiry

@@ -2,13 +2,15 @@
 //!
 //! - `requests`: the requests to the state machine and their results.
 //! - `records`: the schemas of its records.
+//! - `streams_schemas`: the values of the records of streams groups.
 //! - `state`: the groups and offsets in memory.
 //! - `machine`: the state machine with its timers, and what all handlers use.
 //! - `events`: passes requests, records and expired timers to their handlers.
 //! - `classic`: groups with the classic protocol.
 //! - `consumer`: groups with the consumer protocol, and the migration between both protocols.
 //! - `share`: share groups, whose members may have the same partitions.
-//! - `modern`: what consumer groups and share groups have in common.
+//! - `streams`: streams groups, whose members get the tasks of a topology.
+//! - `modern`: what consumer groups, share groups and streams groups have in common.
 //! - `offsets`: commits, fetches, deletes and expires offsets.
 //! - `describe`: lists, describes and deletes groups.
 //! - `rebalance_log`: logs each rebalance with its reason and duration.
@@ -37,5 +39,7 @@ pub(crate) mod requests;
 pub(super) mod scenario;
 mod share;
 mod state;
+pub(crate) mod streams;
+mod streams_schemas;
 
 pub(crate) use self::machine::{Effect, GroupMachine, MetadataView, Settings, StateChange};

@@ -102,9 +102,18 @@ impl GroupMachine {
         }
     }
 
-    /// Whether a member of a consumer group, which has not learned of its new epoch, commits only
+    /// Whether a member of a consumer or streams group, which has not learned of its new epoch, commits only
     /// partitions that it has had since its old one (KIP-1251).
     fn accepts_older_epoch(&self, req: &CommitOffsets) -> bool {
+        if let Some(group) = self.streams(&req.group) {
+            return req.topics.iter().all(|topic| {
+                let mut partitions = topic
+                    .partitions
+                    .iter()
+                    .map(|it| (&*topic.name, it.partition));
+                partitions.all(|it| group.owns_since(&req.member, it, req.generation))
+            });
+        }
         let member = self
             .consumer(&req.group)
             .and_then(|it| it.members.get(&req.member));

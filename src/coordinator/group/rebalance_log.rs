@@ -25,6 +25,7 @@ impl GroupMachine {
             Group::Classic(group) => Some(&group.members.get(member)?.client),
             Group::Consumer(group) => Some(&group.members.get(member)?.client),
             Group::Share(group) => Some(&group.members.get(member)?.client),
+            Group::Streams(group) => Some(&group.members.get(member)?.metadata.client),
         });
         Cause {
             member: Some(member.clone()),

@@ -9,10 +9,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::streams_schemas::{
+    StreamsGroupCurrentMemberAssignmentValue, StreamsGroupMemberMetadataValue,
+    StreamsGroupMetadataValue, StreamsGroupTargetAssignmentMetadataValue,
+};
 use crate::base::{LeaderEpoch, TopicId};
 use crate::coordinator::entry::StoredRecord;
 use crate::protocol::codec::{self, Field, Malformed, Reader, Writer, message};
 use crate::protocol::inspect::{Content, Inspect};
+use crate::protocol::newer::streams::Topology;
+use crate::protocol::newer::streams_describe::Assignment;
 
 /// The oldest type of offset commit records. Its layout equals version 0 of the current type.
 const LEGACY_OFFSET_COMMIT: i16 = 0;
@@ -138,6 +144,20 @@ records! {
     16 ConsumerGroupRegularExpression(
         ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue
     ) 0..=0;
+    /// The epoch of a streams group.
+    17 StreamsGroupMetadata(GroupKey, StreamsGroupMetadataValue) 0..=0;
+    /// The process and client data of a streams group member.
+    19 StreamsGroupMemberMetadata(MemberKey, StreamsGroupMemberMetadataValue) 0..=0;
+    /// The epoch and the time of the target assignment of a streams group.
+    20 StreamsGroupTargetAssignmentMetadata(GroupKey, StreamsGroupTargetAssignmentMetadataValue)
+        0..=0;
+    /// The target assignment of a streams group member.
+    21 StreamsGroupTargetAssignmentMember(MemberKey, Assignment) 0..=0;
+    /// The current assignment of a streams group member.
+    22 StreamsGroupCurrentMemberAssignment(MemberKey, StreamsGroupCurrentMemberAssignmentValue)
+        0..=0;
+    /// The topology of a streams group.
+    23 StreamsGroupTopology(GroupKey, Topology) 0..=0;
 }
 
 /// The pattern for all records of consumer groups.
@@ -165,7 +185,19 @@ macro_rules! share_records {
     };
 }
 
-pub(super) use {consumer_records, share_records};
+/// The pattern for all records of streams groups.
+macro_rules! streams_records {
+    () => {
+        GroupRecord::StreamsGroupMetadata(..)
+            | GroupRecord::StreamsGroupMemberMetadata(..)
+            | GroupRecord::StreamsGroupTargetAssignmentMetadata(..)
+            | GroupRecord::StreamsGroupTargetAssignmentMember(..)
+            | GroupRecord::StreamsGroupCurrentMemberAssignment(..)
+            | GroupRecord::StreamsGroupTopology(..)
+    };
+}
+
+pub(super) use {consumer_records, share_records, streams_records};
 
 impl StoredRecord for GroupRecord {
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, Malformed> {
@@ -199,7 +231,7 @@ impl GroupRecord {
             Self::OffsetCommit(_, Some(value)) if value.expire_timestamp != NO_EXPIRY => 1,
             Self::OffsetCommit(..) => 4,
             Self::GroupMetadata(..) => 3,
-            consumer_records!() | share_records!() => 0,
+            consumer_records!() | share_records!() | streams_records!() => 0,
         }
     }
 }
@@ -441,7 +473,7 @@ mod tests {
 
     use super::*;
 
-    /// Records encoded by Kafka 4.1.2, and those of share groups by 4.4.0. Each line has the class,
+    /// Records encoded by Kafka 4.1.2, and those of share and streams groups by 4.4.0. Each line has the class,
     /// record type, version and the bytes in hex.
     const SAMPLES: &str = include_str!("testdata/records.txt");
 
@@ -508,7 +540,7 @@ mod tests {
             assert_eq!(written, value, "{record:?} version {version}");
             seen.insert(kind);
         }
-        assert_eq!(seen.len(), 16);
+        assert_eq!(seen.len(), 22);
     }
 
     /// The classes of Kafka 4.4.0 wrote these values.

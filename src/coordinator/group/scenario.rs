@@ -66,6 +66,11 @@ impl ReplayableMachine for GroupMachine {
                 durable.activity = Default::default();
                 Some(format!("{durable:?}"))
             }
+            Group::Streams(group) => {
+                let mut durable = group.clone();
+                durable.transient = Default::default();
+                Some(format!("{durable:?}"))
+            }
         });
         let offsets = self.offsets.describe_durable_state();
         groups.chain(offsets).collect()

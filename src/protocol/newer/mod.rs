@@ -11,6 +11,9 @@
 //! - `share_acknowledge`: ShareAcknowledge, and the parts that ShareFetch has too.
 //! - `share_state`: WriteShareGroupState and ReadShareGroupStateSummary.
 //! - `share_offsets`: DescribeShareGroupOffsets.
+//! - `streams_heartbeat`: StreamsGroupHeartbeat.
+//! - `streams_describe`: StreamsGroupDescribe and StreamsGroupTopologyDescriptionUpdate.
+//! - `streams`: the parts that the messages of streams groups have in common.
 //! - `api`: the traits.
 //! - `unchanged`: one more version for a message of the crate.
 
@@ -26,5 +29,8 @@ pub(crate) mod share_acknowledge;
 pub(crate) mod share_fetch;
 pub(crate) mod share_offsets;
 pub(crate) mod share_state;
+pub(crate) mod streams;
+pub(crate) mod streams_describe;
+pub(crate) mod streams_heartbeat;
 pub(crate) mod txn_markers;
 mod unchanged;

@@ -22,6 +22,10 @@ use super::share_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
 };
 use super::share_state::{ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest};
+use super::streams_describe::{
+    StreamsGroupDescribeRequest, StreamsGroupTopologyDescriptionUpdateRequest,
+};
+use super::streams_heartbeat::StreamsGroupHeartbeatRequest;
 use super::txn_markers::{WritableTxnMarker, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use crate::base::varint;
 use crate::os::random::TestRng;
@@ -54,6 +58,18 @@ macro_rules! for_all_messages {
     ($check:ident: $($request:ident)+) => {{ $(
         for_all_messages!(@requests $check: $request);
         $check::<<$request as Request>::Response, <theirs::$request as Request>::Response>();
+    )+ }};
+}
+
+/// Calls a function for each message of the APIs that the crate lacks.
+macro_rules! for_messages_of_new_apis {
+    ($check:ident) => {
+        for_messages_of_new_apis!($check: StreamsGroupHeartbeatRequest StreamsGroupDescribeRequest
+            StreamsGroupTopologyDescriptionUpdateRequest)
+    };
+    ($check:ident: $($request:ident)+) => {{ $(
+        $check::<$request, ()>();
+        $check::<<$request as Request>::Response, ()>();
     )+ }};
 }
 
@@ -132,6 +148,7 @@ fn every_version_has_the_fields_and_bytes_of_kafka() {
             assert!(M::default().compute_size(unknown).is_err());
         }
     }
+    for_messages_of_new_apis!(check);
     for_all_messages!(check);
 }
 
@@ -177,6 +194,7 @@ fn truncated_messages_are_refused_and_mutated_ones_cause_no_panic() {
             }
         }
     }
+    for_messages_of_new_apis!(check);
     for_all_messages!(check);
 }
 

@@ -35,14 +35,18 @@ impl GroupMachine {
         if let Err(error) = self.check_join(&req) {
             return ctx.refuse_join(request_id, error, &req.member);
         }
-        if self.share(&req.group).is_some() {
+        let streams_is_empty = self.streams(&req.group).map(|it| it.members.is_empty());
+        if self.share(&req.group).is_some() || streams_is_empty == Some(false) {
             return ctx.refuse_join(request_id, ErrorCode::InconsistentGroupProtocol, "");
+        }
+        if streams_is_empty == Some(true) {
+            return self.replace_empty_group(ctx, request_id, req);
         }
         if let Some(group) = self.consumer(&req.group) {
             if !group.members.is_empty() {
                 return self.join_consumer(ctx, request_id, &req);
             }
-            return self.replace_empty_consumer_group(ctx, request_id, req);
+            return self.replace_empty_group(ctx, request_id, req);
         }
         if !self.groups.contains_key(&req.group) {
             let mut group = ClassicGroup::new(req.group.clone(), Some(ctx.now.wall_ms));
@@ -86,16 +90,17 @@ impl GroupMachine {
             return Err(ErrorCode::InvalidSessionTimeout);
         }
         match self.groups.get(&req.group) {
-            Some(Group::Consumer(group)) if !group.members.is_empty() => Ok(()),
-            None | Some(Group::Consumer(_)) if !req.member.is_empty() => {
+            Some(group @ (Group::Consumer(_) | Group::Streams(_))) if !group.is_empty() => Ok(()),
+            None | Some(Group::Consumer(_) | Group::Streams(_)) if !req.member.is_empty() => {
                 Err(ErrorCode::UnknownMemberId)
             }
-            None | Some(Group::Consumer(_))
+            None | Some(Group::Consumer(_) | Group::Streams(_))
                 if req.protocol_type.is_empty() || req.protocols.is_empty() =>
             {
                 Err(ErrorCode::InconsistentGroupProtocol)
             }
-            Some(Group::Classic(_) | Group::Consumer(_) | Group::Share(_)) | None => Ok(()),
+            Some(Group::Classic(_) | Group::Consumer(_) | Group::Share(_) | Group::Streams(_))
+            | None => Ok(()),
         }
     }
 
@@ -180,7 +185,7 @@ impl GroupMachine {
 
     /// Writes the record of a classic group in place of an empty consumer group, then handles the
     /// join.
-    fn replace_empty_consumer_group(
+    fn replace_empty_group(
         &mut self,
         ctx: &mut EventContext,
         request_id: RequestId,
@@ -427,7 +432,7 @@ impl GroupMachine {
     pub(in crate::coordinator::group) fn classic(&mut self, id: &str) -> Option<&mut ClassicGroup> {
         match self.groups.get_mut(id) {
             Some(Group::Classic(group)) => Some(group),
-            Some(Group::Consumer(_) | Group::Share(_)) | None => None,
+            Some(Group::Consumer(_) | Group::Share(_) | Group::Streams(_)) | None => None,
         }
     }
 

@@ -32,7 +32,7 @@ impl GroupMachine {
     pub(in crate::coordinator::group) fn consumer(&self, id: &str) -> Option<&ConsumerGroup> {
         match self.groups.get(id) {
             Some(Group::Consumer(group)) => Some(group),
-            Some(Group::Classic(_) | Group::Share(_)) | None => None,
+            Some(Group::Classic(_) | Group::Share(_) | Group::Streams(_)) | None => None,
         }
     }
 
@@ -40,7 +40,7 @@ impl GroupMachine {
     fn find_consumer_group(&self, id: &str) -> Result<&ConsumerGroup, Refusal> {
         let words = match self.groups.get(id) {
             Some(Group::Consumer(group)) => return Ok(group),
-            Some(Group::Classic(_) | Group::Share(_)) => {
+            Some(Group::Classic(_) | Group::Share(_) | Group::Streams(_)) => {
                 format!("Group {id} is not a consumer group.")
             }
             None => format!("Group {id} not found."),
@@ -74,7 +74,7 @@ impl GroupMachine {
         self.log_member_update(ctx, &req.group, &result.member, None);
         let replaced = match self.groups.get(&req.group) {
             Some(Group::Classic(classic)) => Some(classic.clone()),
-            Some(Group::Consumer(_) | Group::Share(_)) | None => None,
+            Some(Group::Consumer(_) | Group::Share(_) | Group::Streams(_)) | None => None,
         };
         let group = req.group.clone();
         self.once_appended(ctx, move |machine, ctx| {
@@ -107,7 +107,7 @@ impl GroupMachine {
             Some(Group::Classic(group)) if joins => {
                 return migration::upgrade_to_consumer_group(group, self.config(), &view.image);
             }
-            Some(Group::Classic(_) | Group::Share(_)) => {
+            Some(Group::Classic(_) | Group::Share(_) | Group::Streams(_)) => {
                 format!("Group {} is not a consumer group.", req.group)
             }
             None => format!("Consumer group {} not found.", req.group),

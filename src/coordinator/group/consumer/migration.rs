@@ -224,7 +224,7 @@ pub(super) fn can_downgrade(
 
 impl GroupMachine {
     /// Fails all waiting requests and stops the timers of a classic group after its conversion.
-    pub(super) fn cancel_classic_rebalance(
+    pub(in crate::coordinator::group) fn cancel_classic_rebalance(
         &mut self,
         ctx: &mut EventContext,
         mut group: ClassicGroup,
@@ -232,7 +232,8 @@ impl GroupMachine {
         let id = group.id.clone();
         self.timers.cancel(&Deadline::Join(id.clone()));
         self.timers.cancel(&Deadline::Sync(id.clone()));
-        tracing::info!(group = %id, "the group switches to the consumer protocol");
+        let protocol = self.groups.get(&id).map_or("consumer", |it| it.kind());
+        tracing::info!(group = %id, "the group switches to the {protocol} protocol");
         let mut gone: Vec<_> = group.pending.iter().cloned().collect();
         for (member_id, member) in &mut group.members {
             gone.push(member_id.clone());

@@ -1,4 +1,4 @@
-//! What the members of consumer groups and of share groups have in common.
+//! What the members of consumer groups, share groups and streams groups have in common.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -5,6 +5,7 @@
 //! - `classic`: requests of the classic protocol.
 //! - `consumer`: requests of the consumer protocol.
 //! - `share`: requests about share groups.
+//! - `streams`: requests about streams groups.
 //! - `offsets`: requests about committed offsets.
 //! - `admin`: requests that list, describe and delete groups.
 
@@ -14,6 +15,7 @@ mod client;
 mod consumer;
 mod offsets;
 mod share;
+mod streams;
 
 use std::collections::BTreeMap;
 
@@ -40,10 +42,12 @@ pub(crate) use self::share::{
     DescribedShareGroup, DescribedShareMember, FinishShareChange, HEARTBEAT_WAIT_MAX,
     ListSharePartitions, PartitionFailures, ShareHeartbeat, ShareHeartbeatResult,
 };
+pub(crate) use self::streams::{DescribeStreamsGroups, StreamsHeartbeat, StreamsHeartbeatResult};
 use super::modern::assignment::Assignment;
 use crate::base::TopicId;
 use crate::machine::request::define_requests;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::newer::streams_describe;
 
 define_requests! {
     JoinGroup -> JoinResult;
@@ -70,4 +74,6 @@ define_requests! {
     DeleteShareOffsets -> Result<BTreeMap<TopicId, Refusal>, Refusal>;
     DeleteShareGroup -> Result<(), ErrorCode>;
     FinishShareChange -> ();
+    StreamsHeartbeat -> Result<Box<StreamsHeartbeatResult>, Refusal>;
+    DescribeStreamsGroups -> Vec<Result<streams_describe::DescribedGroup, Refusal>>;
 }

@@ -27,14 +27,14 @@ impl GroupMachine {
     pub(in crate::coordinator::group) fn share(&self, id: &str) -> Option<&ShareGroup> {
         match self.groups.get(id) {
             Some(Group::Share(group)) => Some(group),
-            Some(Group::Classic(_) | Group::Consumer(_)) | None => None,
+            Some(Group::Classic(_) | Group::Consumer(_) | Group::Streams(_)) | None => None,
         }
     }
 
     pub(super) fn share_mut(&mut self, id: &str) -> Option<&mut ShareGroup> {
         match self.groups.get_mut(id) {
             Some(Group::Share(group)) => Some(group),
-            Some(Group::Classic(_) | Group::Consumer(_)) | None => None,
+            Some(Group::Classic(_) | Group::Consumer(_) | Group::Streams(_)) | None => None,
         }
     }
 

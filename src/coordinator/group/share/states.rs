@@ -277,7 +277,7 @@ impl GroupMachine {
     fn share_groups(&self) -> impl Iterator<Item = &ShareGroup> {
         self.groups.values().filter_map(|group| match group {
             Group::Share(group) => Some(&**group),
-            Group::Classic(_) | Group::Consumer(_) => None,
+            Group::Classic(_) | Group::Consumer(_) | Group::Streams(_) => None,
         })
     }
 }

@@ -27,7 +27,7 @@ use crate::coordinator::group::records::{
     ConsumerGroupMemberMetadataValue, ConsumerGroupMetadataValue,
     ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue,
     ConsumerGroupTargetAssignmentMemberValue, ConsumerGroupTargetAssignmentMetadataValue, GroupKey,
-    GroupRecord, Nullable, OwnedTopicPartitions, share_records,
+    GroupRecord, Nullable, OwnedTopicPartitions, share_records, streams_records,
 };
 use crate::coordinator::group::requests::Client;
 
@@ -498,7 +498,10 @@ impl Replay for ConsumerGroup {
             GroupRecord::ConsumerGroupRegularExpression(key, value) => {
                 self.resolve(&key.regex, value.as_ref());
             }
-            GroupRecord::OffsetCommit(..) | GroupRecord::GroupMetadata(..) | share_records!() => {}
+            GroupRecord::OffsetCommit(..)
+            | GroupRecord::GroupMetadata(..)
+            | share_records!()
+            | streams_records!() => {}
         }
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::classic::{ClassicGroup, ClassicGroupState};
 use super::consumer::ConsumerGroup;
 use super::share::ShareGroup;
+use super::streams::StreamsGroup;
 use crate::coordinator::group::records::{GroupRecord, OffsetCommitValue};
 use crate::machine::Now;
 use crate::protocol::error::ErrorCode;
@@ -20,6 +21,8 @@ pub(crate) enum Group {
     Consumer(Box<ConsumerGroup>),
     /// Members share partitions, and acknowledge each record at its leader (KIP-932).
     Share(Box<ShareGroup>),
+    /// The coordinator assigns the tasks of a Kafka Streams application (KIP-1071).
+    Streams(Box<StreamsGroup>),
 }
 
 /// The member data in an offset commit.
@@ -31,6 +34,15 @@ pub(crate) struct OffsetCommitter<'a> {
     pub(crate) is_transactional: bool,
     /// Whether the request version supports member epochs (KIP-848).
     pub(crate) knows_epochs: bool,
+}
+
+impl OffsetCommitter<'_> {
+    /// Whether a group with member epochs accepts the commit from a client that is no member: an admin
+    /// client, a consumer that assigns its own partitions, or a producer that names no member.
+    fn needs_no_member(&self, is_empty: bool) -> bool {
+        let claims = self.generation != -1 || !self.member.is_empty() || self.instance.is_some();
+        (self.generation < 0 && is_empty) || (self.is_transactional && !claims)
+    }
 }
 
 /// When the retention time of committed offsets starts.
@@ -66,6 +78,7 @@ impl Group {
             Self::Classic(_) => "classic",
             Self::Consumer(_) => "consumer",
             Self::Share(_) => "share",
+            Self::Streams(_) => "streams",
         }
     }
 
@@ -75,6 +88,7 @@ impl Group {
             Self::Classic(group) => group.state.name(),
             Self::Consumer(group) => group.state(),
             Self::Share(group) => group.state(),
+            Self::Streams(group) => group.state(),
         }
     }
 
@@ -82,7 +96,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.protocol_type.clone().unwrap_or_default(),
             Self::Consumer(_) => Arc::from(subscription::PROTOCOL_TYPE),
-            Self::Share(_) => Arc::from(self.kind()),
+            Self::Share(_) | Self::Streams(_) => Arc::from(self.kind()),
         }
     }
 
@@ -92,6 +106,7 @@ impl Group {
             Self::Classic(group) => (group.members.len(), group.generation),
             Self::Consumer(group) => (group.members.len(), group.epoch),
             Self::Share(group) => (group.members.len(), group.epoch),
+            Self::Streams(group) => (group.members.len(), group.metadata.epoch),
         }
     }
 
@@ -101,13 +116,16 @@ impl Group {
             Self::Classic(group) => group.state == ClassicGroupState::Empty,
             Self::Consumer(group) => group.members.is_empty(),
             Self::Share(group) => group.members.is_empty(),
+            Self::Streams(group) => group.members.is_empty(),
         }
     }
 
     /// Whether a member does not have its final assignment yet.
     pub(crate) fn is_rebalancing(&self) -> bool {
         match self {
-            Self::Classic(_) | Self::Consumer(_) => !matches!(self.state(), "Stable" | "Empty"),
+            Self::Classic(_) | Self::Consumer(_) | Self::Streams(_) => {
+                !matches!(self.state(), "Stable" | "Empty")
+            }
             Self::Share(group) => group.is_rebalancing(),
         }
     }
@@ -118,6 +136,7 @@ impl Group {
             Self::Classic(group) => group.is_subscribed_to(topic),
             Self::Consumer(group) => group.is_subscribed_to(topic),
             Self::Share(group) => group.subscribed().any(|it| **it == *topic),
+            Self::Streams(group) => !self.is_empty() && group.reader_of(topic).is_some(),
         }
     }
 
@@ -126,6 +145,7 @@ impl Group {
         match self {
             Self::Classic(group) => check_classic_commit(group, from),
             Self::Consumer(group) => check_consumer_commit(group, from),
+            Self::Streams(group) => check_streams_commit(group, from),
             Self::Share(_) => Err(ErrorCode::GroupIdNotFound),
         }
     }
@@ -139,6 +159,10 @@ impl Group {
                 None if epoch < 0 => Ok(()),
                 member => check_epoch(group, member.unwrap_or(""), epoch),
             },
+            Self::Streams(group) => match member {
+                None if epoch < 0 => Ok(()),
+                member => check_streams_epoch(group, member.unwrap_or(""), epoch),
+            },
         }
     }
 
@@ -148,7 +172,7 @@ impl Group {
             Self::Classic(group) if self.is_empty() || group.uses_consumer_protocol() => Ok(()),
             Self::Classic(_) => Err(ErrorCode::NonEmptyGroup),
             // The deletion of offsets is checked later for each topic.
-            Self::Consumer(_) => Ok(()),
+            Self::Consumer(_) | Self::Streams(_) => Ok(()),
             Self::Share(_) => Err(ErrorCode::GroupIdNotFound),
         }
     }
@@ -157,7 +181,7 @@ impl Group {
     pub(crate) fn offset_expiration(&self) -> OffsetExpiration {
         match self {
             Self::Classic(group) => classic_offset_expiration(group),
-            Self::Consumer(_) | Self::Share(_) => OffsetExpiration::SinceCommit,
+            Self::Consumer(_) | Self::Share(_) | Self::Streams(_) => OffsetExpiration::SinceCommit,
         }
     }
 
@@ -166,6 +190,7 @@ impl Group {
             Self::Classic(group) => vec![GroupRecord::GroupMetadata(group.key(), None)],
             Self::Consumer(group) => group.tombstones(),
             Self::Share(group) => group.tombstones(),
+            Self::Streams(group) => group.tombstones(),
         }
     }
 }
@@ -196,12 +221,7 @@ fn check_consumer_commit(
     group: &ConsumerGroup,
     from: OffsetCommitter<'_>,
 ) -> Result<(), ErrorCode> {
-    if from.generation < 0 && group.members.is_empty() {
-        // The commit comes from an admin client or from a consumer that assigns its own partitions.
-        return Ok(());
-    }
-    let claims = from.generation != -1 || !from.member.is_empty() || from.instance.is_some();
-    if from.is_transactional && !claims {
+    if from.needs_no_member(group.members.is_empty()) {
         return Ok(());
     }
     let member = group.members.get(from.member);
@@ -221,6 +241,24 @@ fn check_epoch(group: &ConsumerGroup, member: &str, epoch: i32) -> Result<(), Er
         true => Ok(()),
         false if member.is_classic() => Err(ErrorCode::IllegalGeneration),
         false => Err(ErrorCode::StaleMemberEpoch),
+    }
+}
+
+fn check_streams_commit(group: &StreamsGroup, from: OffsetCommitter<'_>) -> Result<(), ErrorCode> {
+    if from.needs_no_member(group.members.is_empty()) {
+        return Ok(());
+    }
+    if group.members.contains_key(from.member) && !from.is_transactional && !from.knows_epochs {
+        return Err(ErrorCode::UnsupportedVersion);
+    }
+    check_streams_epoch(group, from.member, from.generation)
+}
+
+fn check_streams_epoch(group: &StreamsGroup, member: &str, epoch: i32) -> Result<(), ErrorCode> {
+    match group.members.get(member) {
+        None => Err(ErrorCode::UnknownMemberId),
+        Some(member) if member.current.epoch == epoch => Ok(()),
+        Some(_) => Err(ErrorCode::StaleMemberEpoch),
     }
 }
 

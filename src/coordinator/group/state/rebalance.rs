@@ -21,6 +21,8 @@ pub(crate) enum Reason {
     LeaderRejoined,
     StaticMemberReplaced,
     TopicsChanged,
+    MemberChanged,
+    OptionsChanged,
     AssignmentTooLarge,
 }
 
@@ -62,6 +64,8 @@ impl Reason {
             Self::LeaderRejoined => "the leader of the group has rejoined",
             Self::StaticMemberReplaced => "a static member has returned with a new member id",
             Self::TopicsChanged => "the subscribed topics or their partitions have changed",
+            Self::MemberChanged => "the process, endpoint or settings of a member have changed",
+            Self::OptionsChanged => "the options for the assignment have changed",
             Self::AssignmentTooLarge => "the assignment is too large for a record",
         }
     }
@@ -107,6 +111,8 @@ impl Rebalance {
             | Reason::LeaderRejoined
             | Reason::StaticMemberReplaced
             | Reason::TopicsChanged
+            | Reason::MemberChanged
+            | Reason::OptionsChanged
             | Reason::AssignmentTooLarge => {}
         }
     }

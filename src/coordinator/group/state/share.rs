@@ -16,7 +16,7 @@ use crate::coordinator::group::modern::members::{LEAVE_GROUP_EPOCH, decrement, m
 use crate::coordinator::group::records::{
     GroupKey, GroupRecord, ShareGroupCurrentMemberAssignmentValue, ShareGroupMemberMetadataValue,
     ShareGroupMetadataValue, ShareGroupTargetAssignmentMemberValue,
-    ShareGroupTargetAssignmentMetadataValue, consumer_records,
+    ShareGroupTargetAssignmentMetadataValue, consumer_records, streams_records,
 };
 use crate::coordinator::group::requests::Client;
 
@@ -257,7 +257,8 @@ impl Replay for ShareGroup {
             }
             GroupRecord::OffsetCommit(..)
             | GroupRecord::GroupMetadata(..)
-            | consumer_records!() => {}
+            | consumer_records!()
+            | streams_records!() => {}
         }
     }
 }

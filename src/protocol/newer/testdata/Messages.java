@@ -27,15 +27,20 @@ public class Messages {
     "ShareAcknowledge",
     "WriteShareGroupState",
     "ReadShareGroupStateSummary",
-    "DescribeShareGroupOffsets"
+    "DescribeShareGroupOffsets",
+    "StreamsGroupHeartbeat",
+    "StreamsGroupDescribe",
+    "StreamsGroupTopologyDescriptionUpdate"
   };
   private static final JsonNodeFactory NODES = JsonNodeFactory.instance;
 
+  private final JsonNode message;
   private final short version;
   private final StringBuilder values = new StringBuilder();
   private int counter;
 
-  private Messages(short version) {
+  private Messages(JsonNode message, short version) {
+    this.message = message;
     this.version = version;
   }
 
@@ -56,7 +61,7 @@ public class Messages {
     Message empty = (Message) Class.forName(data).getConstructor().newInstance();
     var read = Class.forName(data + "JsonConverter").getMethod("read", JsonNode.class, short.class);
     for (short v = empty.lowestSupportedVersion(); v <= empty.highestSupportedVersion(); v++) {
-      Messages sample = new Messages(v);
+      Messages sample = new Messages(schema, v);
       Message full = (Message) read.invoke(null, sample.struct(schema), v);
       System.out.println(name + " " + v + " " + hex(empty, v) + " " + hex(full, v) + sample.values);
     }
@@ -90,6 +95,11 @@ public class Messages {
     if (field.has("fields")) {
       return struct(field);
     }
+    for (JsonNode common : message.path("commonStructs")) {
+      if (common.get("name").asText().equals(type)) {
+        return struct(common);
+      }
+    }
     int number = ++counter;
     JsonNode value =
         switch (type) {
@@ -97,6 +107,7 @@ public class Messages {
           case "string" -> NODES.textNode("s" + number);
           case "uuid" -> NODES.textNode(new Uuid(number, -number).toString());
           case "records" -> NODES.binaryNode(new byte[] {1, 2, 3});
+          case "int8" -> NODES.numberNode(number % 128);
           case "int64" -> NODES.numberNode(((long) number << 40) + 1);
           default -> NODES.numberNode(number);
         };

@@ -1,0 +1,208 @@
+//! StreamsGroupHeartbeat: versions 0-1. StreamsGroupDescribe: versions 0-1.
+//! StreamsGroupTopologyDescriptionUpdate: version 0. All belong to streams groups (KIP-1071), and are
+//! refused with UNSUPPORTED_VERSION while the cluster does not serve these.
+//!
+//! Descriptions of topologies (KIP-1331) need a plug-in in Kafka. The responses are those of a broker
+//! without one.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use kafka_protocol::messages::GroupId;
+
+use super::classic::distinct_groups;
+use super::described::describe_groups;
+use super::streams_level::{self, check_enabled};
+use super::streams_topics;
+use crate::api::context::RequestContext;
+use crate::api::serve::{Refuse, Reply};
+use crate::api::text::{to_arc_str, to_str_bytes};
+use crate::coordinator::group::requests::{DescribeStreamsGroups, StreamsHeartbeat};
+use crate::coordinator::group::streams::check_heartbeat;
+use crate::metadata::names::{is_internal_topic, validate_topic_name};
+use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::newer::streams::Topology;
+use crate::protocol::newer::streams_describe::{
+    DESCRIPTION_NOT_STORED, DescribedGroup, StreamsGroupDescribeRequest,
+    StreamsGroupDescribeResponse, StreamsGroupTopologyDescriptionUpdateRequest,
+    StreamsGroupTopologyDescriptionUpdateResponse,
+};
+use crate::protocol::newer::streams_heartbeat::{
+    StatusCode, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
+};
+use crate::protocol::text::STRING_BYTES_MAX;
+use crate::security::acl::{Operation, Resource};
+
+impl Refuse for StreamsGroupHeartbeatRequest {
+    type Response = StreamsGroupHeartbeatResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> Self::Response {
+        StreamsGroupHeartbeatResponse {
+            error_code: refusal.code.code(),
+            error_message: message_of(refusal),
+            ..Default::default()
+        }
+    }
+}
+
+/// Handles the heartbeat of a member, which also joins and leaves the group this way.
+pub(in crate::api) async fn heartbeat(
+    ctx: RequestContext,
+    request: Arc<StreamsGroupHeartbeatRequest>,
+) -> Result<Reply<StreamsGroupHeartbeatResponse>, Refusal> {
+    check_enabled(&ctx).inspect_err(|_| streams_level::log_refused_member(&ctx))?;
+    ctx.authorize(Operation::Read, Resource::Group(&request.group_id))?;
+    if let Some(topology) = &request.topology {
+        check_topics(&ctx, topology)?;
+    }
+    check_heartbeat(&request)?;
+    let group_request = StreamsHeartbeat {
+        message: request.clone(),
+        client: ctx.client(),
+        supports_tag_status: ctx.version >= 1,
+    };
+    let result = (ctx.broker.groups.send(&request.group_id, group_request)).await??;
+    if request.member_epoch >= 0 {
+        streams_level::raise_if_missing(&ctx).await;
+    }
+    let (mut response, missing) = (result.response, result.missing_topics);
+    for status in response.status.iter_mut().flatten() {
+        if status.status_code == StatusCode::MissingInternalTopics as i8 {
+            let interval_ms = response.heartbeat_interval_ms;
+            let remark = streams_topics::start_creation(&ctx, &missing, interval_ms);
+            status.status_detail.extend(remark);
+        }
+        shorten(&mut status.status_detail);
+    }
+    Ok(response.into())
+}
+
+/// Checks the names of all topics of a topology, and that the client may see them.
+fn check_topics(ctx: &RequestContext, topology: &Topology) -> Result<(), Refusal> {
+    let mut seen = HashSet::new();
+    let names = topology.subtopologies.iter().flat_map(|it| {
+        let named = it.source_topics.iter().chain(&it.repartition_sink_topics);
+        named.chain(it.internal_topics().map(|topic| &topic.name))
+    });
+    let names = Vec::from_iter(names.map(|name| &**name).filter(|name| seen.insert(*name)));
+    let list = |is_wrong: fn(&str) -> bool| {
+        let wrong = Vec::from_iter(names.iter().copied().filter(|name| is_wrong(name)));
+        (!wrong.is_empty()).then(|| wrong.join(","))
+    };
+    let words = if let Some(names) = list(is_internal_topic) {
+        format!("Use of Kafka internal topics {names} in a Kafka Streams topology is prohibited.")
+    } else if let Some(names) = list(|name| validate_topic_name(name).is_err()) {
+        format!("Topic names {names} are not valid topic names.")
+    } else {
+        let authorize = |name| ctx.authorize(Operation::Describe, Resource::Topic(name));
+        return Ok(names.into_iter().try_for_each(authorize)?);
+    };
+    Err(Refusal::new(ErrorCode::StreamsInvalidTopology, words))
+}
+
+impl Refuse for StreamsGroupDescribeRequest {
+    type Response = StreamsGroupDescribeResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> Self::Response {
+        let groups = self.group_ids.iter().cloned();
+        StreamsGroupDescribeResponse {
+            groups: groups.map(|id| refused_group(id, refusal)).collect(),
+            ..Default::default()
+        }
+    }
+}
+
+pub(in crate::api) async fn describe(
+    ctx: RequestContext,
+    request: Arc<StreamsGroupDescribeRequest>,
+) -> Result<Reply<StreamsGroupDescribeResponse>, Refusal> {
+    check_enabled(&ctx)?;
+    let ids = Vec::from_iter(request.group_ids.iter().map(|id| GroupId(to_str_bytes(id))));
+    let describe = |groups| DescribeStreamsGroups { groups };
+    // A description is much larger than the id that asks for it, so repetitions get none.
+    let found = describe_groups(&ctx, &distinct_groups(&ids), describe).await;
+    let groups = found.into_iter().map(|(id, found)| {
+        match found.and_then(|group| authorize_topics(&ctx, group)) {
+            Err(refusal) => refused_group(to_arc_str(&id), &refusal),
+            Ok(mut group) => {
+                let requested = request.include_authorized_operations;
+                group.authorized_operations = ctx.operations_if(requested, Resource::Group(&id));
+                if request.include_topology_description {
+                    group.topology_description_status = DESCRIPTION_NOT_STORED;
+                }
+                group
+            }
+        }
+    });
+    let response = StreamsGroupDescribeResponse {
+        groups: groups.collect(),
+        ..Default::default()
+    };
+    Ok(response.into())
+}
+
+/// Returns the description of a group if the client may see all topics of its topology.
+fn authorize_topics(
+    ctx: &RequestContext,
+    group: DescribedGroup,
+) -> Result<DescribedGroup, Refusal> {
+    let subtopologies = group.topology.iter().flat_map(|it| &it.subtopologies);
+    let is_visible = subtopologies.flatten().all(|it| {
+        let internal = it.repartition_source_topics.iter();
+        let internal = internal
+            .chain(&it.state_changelog_topics)
+            .map(|it| &it.name);
+        let mut names = internal
+            .chain(&it.source_topics)
+            .chain(&it.repartition_sink_topics);
+        names.all(|name| ctx.may(Operation::Describe, Resource::Topic(name)))
+    });
+    let words = "The described group uses topics that the client is not authorized to describe.";
+    match is_visible {
+        true => Ok(group),
+        false => Err(Refusal::new(ErrorCode::TopicAuthorizationFailed, words)),
+    }
+}
+
+fn refused_group(group_id: Arc<str>, refusal: &Refusal) -> DescribedGroup {
+    DescribedGroup {
+        error_code: refusal.code.code(),
+        error_message: message_of(refusal),
+        group_id,
+        ..DescribedGroup::default()
+    }
+}
+
+impl Refuse for StreamsGroupTopologyDescriptionUpdateRequest {
+    type Response = StreamsGroupTopologyDescriptionUpdateResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> Self::Response {
+        StreamsGroupTopologyDescriptionUpdateResponse {
+            error_code: refusal.code.code(),
+            error_message: message_of(refusal),
+            ..Default::default()
+        }
+    }
+}
+
+/// Members send a description only if a heartbeat asks for one, which never happens here.
+pub(in crate::api) async fn update_description(
+    ctx: RequestContext,
+    request: Arc<StreamsGroupTopologyDescriptionUpdateRequest>,
+) -> Result<Reply<StreamsGroupTopologyDescriptionUpdateResponse>, Refusal> {
+    check_enabled(&ctx)?;
+    ctx.authorize(Operation::Read, Resource::Group(&request.group_id))?;
+    let words = "The broker has no streams group topology description plugin configured.";
+    Err(Refusal::new(ErrorCode::UnsupportedVersion, words))
+}
+
+fn message_of(refusal: &Refusal) -> Option<String> {
+    let mut message = refusal.message.as_deref()?.to_owned();
+    shorten(&mut message);
+    Some(message)
+}
+
+/// Cuts a text that quotes a request to the length that clients can decode.
+fn shorten(text: &mut String) {
+    text.truncate(text.floor_char_boundary(STRING_BYTES_MAX));
+}

@@ -1,0 +1,312 @@
+//! The assignor `sticky` (`StickyTaskAssignor`). It spreads tasks evenly over members, and leaves a
+//! task where its state is as long as that member is below its quota.
+//!
+//! | role | first choice | second choice | otherwise |
+//! |---|---|---|---|
+//! | active | the member that has it | a member with a copy of its state | the least loaded process |
+//! | standby | the former active owner | a member with a copy of its state | the least loaded process |
+//!
+//! A process never gets two copies of a task, so too few processes mean fewer standby tasks. Ties go
+//! to the lower id, where Kafka follows the order of its hash maps.
+
+use std::cmp::{Ordering, Reverse};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::coordinator::group::state::tasks::{ByTask, TaskSet, Tasks};
+use crate::coordinator::group::state::topology::ConfiguredSubtopology;
+
+pub(super) const NAME: &str = "sticky";
+
+/// The input of the assignor for one member.
+pub(super) struct MemberSpec<'a> {
+    pub(super) process: &'a str,
+    pub(super) previous: &'a Tasks,
+    /// The changelog offsets of the tasks whose state the member has on its disk.
+    pub(super) offsets: Option<&'a ByTask<i64>>,
+}
+
+/// Returns the tasks of each member, in the order of `members`.
+pub(super) fn assign(
+    members: &[MemberSpec<'_>],
+    subtopologies: &BTreeMap<Arc<str>, ConfiguredSubtopology>,
+    standby_replicas: usize,
+) -> Vec<Tasks> {
+    let mut tasks = list_tasks(members, subtopologies);
+    let standbys = tasks.iter().filter(|it| it.is_stateful).count() * standby_replicas;
+    let mut loads = Loads::new(members, tasks.len(), standbys);
+    // Neighbouring subtopologies keep the same partitions together when a member loses tasks.
+    let mut by_partition = Vec::from_iter(0..tasks.len());
+    by_partition.sort_by_key(|at| tasks[*at].partition);
+    assign_active(&mut tasks, &by_partition, &mut loads);
+    assign_standby(&mut tasks, &by_partition, &mut loads, standby_replicas);
+
+    let mut assigned = vec![Tasks::default(); members.len()];
+    let mut rest = &tasks[..];
+    for (id, subtopology) in subtopologies {
+        let mut partitions: BTreeMap<(usize, bool), Vec<i32>> = BTreeMap::new();
+        let own = rest.split_off(..subtopology.tasks.unsigned_abs() as usize);
+        for task in own.unwrap_or_default() {
+            for (rank, member) in task.owners.iter().enumerate() {
+                let of_role = partitions.entry((*member, rank == 0)).or_default();
+                of_role.push(task.partition);
+            }
+        }
+        for ((member, is_active), partitions) in partitions {
+            match is_active {
+                true => assigned[member].active.add(id, partitions),
+                false => assigned[member].standby.add(id, partitions),
+            }
+        }
+    }
+    assigned
+}
+
+/// A task and its members, which are indexes into the list of members.
+#[derive(Default)]
+struct Task {
+    partition: i32,
+    is_stateful: bool,
+    former_active: Option<usize>,
+    /// The members with a standby task, then those with state on their disk; the most state first.
+    former_copies: Vec<FormerCopy>,
+    /// The member with the active task, and then those with standby tasks.
+    owners: Vec<usize>,
+}
+
+#[derive(Clone, Copy)]
+struct FormerCopy {
+    member: usize,
+    is_standby: bool,
+    offset: i64,
+}
+
+/// All tasks, by subtopology and partition.
+fn list_tasks(
+    members: &[MemberSpec<'_>],
+    subtopologies: &BTreeMap<Arc<str>, ConfiguredSubtopology>,
+) -> Vec<Task> {
+    let (mut tasks, mut ranges) = (Vec::new(), BTreeMap::new());
+    for (id, subtopology) in subtopologies {
+        let first = tasks.len();
+        tasks.extend((0..subtopology.tasks).map(|partition| Task {
+            partition,
+            is_stateful: subtopology.is_stateful,
+            ..Task::default()
+        }));
+        ranges.insert(&**id, first..tasks.len());
+    }
+    let place = |range: &std::ops::Range<usize>, partition: i32| {
+        range.clone().nth(usize::try_from(partition).ok()?)
+    };
+    let places = |set: &TaskSet| {
+        let known = set
+            .iter()
+            .filter_map(|(id, it)| Some((ranges.get(&**id)?, it)));
+        let places = known.flat_map(|(range, it)| it.iter().filter_map(|it| place(range, *it)));
+        Vec::from_iter(places)
+    };
+    for (member, spec) in members.iter().enumerate() {
+        for at in places(&spec.previous.active) {
+            tasks[at].former_active = Some(member);
+        }
+        let standbys = places(&spec.previous.standby).into_iter();
+        let mut copies: BTreeMap<_, _> = standbys.map(|at| (at, (true, 0))).collect();
+        for (id, offsets) in spec.offsets.into_iter().flatten() {
+            let range = ranges.get(&**id);
+            for (partition, offset) in offsets {
+                if let Some(at) = range.and_then(|range| place(range, *partition)) {
+                    copies.entry(at).or_insert((false, 0)).1 = *offset;
+                }
+            }
+        }
+        for (at, (is_standby, offset)) in copies {
+            tasks[at].former_copies.push(FormerCopy {
+                member,
+                is_standby,
+                offset,
+            });
+        }
+    }
+    for task in &mut tasks {
+        let rank = |it: &FormerCopy| Reverse((it.is_standby, it.offset));
+        task.former_copies.sort_by_key(rank);
+    }
+    tasks
+}
+
+fn assign_active(tasks: &mut [Task], by_partition: &[usize], loads: &mut Loads) {
+    for at in by_partition {
+        let former = tasks[*at].former_active;
+        if let Some(member) = former.filter(|it| loads.counts[*it] < loads.active.per_member()) {
+            loads.add(&mut tasks[*at], member);
+        }
+    }
+    for at in by_partition {
+        let task = &mut tasks[*at];
+        if task.owners.is_empty()
+            && let Some(member) = loads.best_copy(task, loads.active.per_member())
+        {
+            loads.add(task, member);
+        }
+    }
+    for task in tasks.iter_mut().filter(|it| it.owners.is_empty()) {
+        if let Some(member) = loads.least_loaded(task) {
+            loads.add(task, member);
+        }
+    }
+}
+
+fn assign_standby(tasks: &mut [Task], by_partition: &[usize], loads: &mut Loads, replicas: usize) {
+    let lacks_copy = |task: &Task| task.is_stateful && task.owners.len() <= replicas;
+    for at in by_partition.iter().rev() {
+        let task = &mut tasks[*at];
+        while lacks_copy(task) {
+            let quota = loads.total.per_member();
+            let former = task
+                .former_active
+                .filter(|it| loads.may_take(task, *it, quota));
+            let Some(member) = former.or_else(|| loads.best_copy(task, quota)) else {
+                break;
+            };
+            loads.add(task, member);
+        }
+    }
+    for task in tasks.iter_mut().rev() {
+        while lacks_copy(task)
+            && let Some(member) = loads.least_loaded(task)
+        {
+            loads.add(task, member);
+        }
+    }
+}
+
+/// The numbers of tasks that members and processes have got so far.
+struct Loads {
+    counts: Vec<usize>,
+    process_of: Vec<usize>,
+    /// For each process its load, and its members by their number of tasks.
+    processes: Vec<(Load, BTreeSet<(usize, usize)>)>,
+    by_load: BTreeSet<(Load, usize)>,
+    active: Quota,
+    total: Quota,
+}
+
+impl Loads {
+    fn new(members: &[MemberSpec<'_>], active: usize, standbys: usize) -> Self {
+        let mut by_process: BTreeMap<&str, BTreeSet<(usize, usize)>> = BTreeMap::new();
+        for (member, spec) in members.iter().enumerate() {
+            let threads = by_process.entry(spec.process).or_default();
+            threads.insert((0, member));
+        }
+        let (mut process_of, mut processes) = (vec![0; members.len()], Vec::new());
+        for threads in by_process.into_values() {
+            for (_, member) in &threads {
+                process_of[*member] = processes.len();
+            }
+            let (tasks, members) = (0, threads.len());
+            processes.push((Load { tasks, members }, threads));
+        }
+        let quota = |tasks| Quota {
+            tasks,
+            members: members.len(),
+        };
+        Self {
+            counts: vec![0; members.len()],
+            process_of,
+            by_load: processes.iter().map(|it| it.0).zip(0..).collect(),
+            processes,
+            active: quota(active),
+            total: quota(active + standbys),
+        }
+    }
+
+    fn add(&mut self, task: &mut Task, member: usize) {
+        let (process, count) = (self.process_of[member], self.counts[member] + 1);
+        let (load, threads) = &mut self.processes[process];
+        self.by_load.remove(&(*load, process));
+        load.tasks += 1;
+        self.by_load.insert((*load, process));
+        threads.remove(&(count - 1, member));
+        threads.insert((count, member));
+        self.counts[member] = count;
+        if task.owners.is_empty() {
+            self.active.note(count);
+        }
+        self.total.note(count);
+        task.owners.push(member);
+    }
+
+    fn has(&self, process: usize, task: &Task) -> bool {
+        task.owners.iter().any(|it| self.process_of[*it] == process)
+    }
+
+    fn may_take(&self, task: &Task, member: usize, quota: usize) -> bool {
+        self.counts[member] < quota && !self.has(self.process_of[member], task)
+    }
+
+    /// The first member with a copy of the state, unless a later one and its process have less load.
+    fn best_copy(&self, task: &Task, quota: usize) -> Option<usize> {
+        let members = task.former_copies.iter().map(|it| it.member);
+        let load = |member: usize| self.processes[self.process_of[member]].0;
+        let is_better = |it, best| load(it) < load(best) && self.counts[it] < self.counts[best];
+        let members = members.filter(|it| self.may_take(task, *it, quota));
+        members.reduce(|best, it| if is_better(it, best) { it } else { best })
+    }
+
+    /// The least loaded member of the least loaded process that does not have the task.
+    fn least_loaded(&self, task: &Task) -> Option<usize> {
+        let (_, process) = self.by_load.iter().find(|(_, it)| !self.has(*it, task))?;
+        self.processes[*process].1.first().map(|(_, it)| *it)
+    }
+}
+
+/// The tasks that are left for the members that are not full.
+struct Quota {
+    tasks: usize,
+    members: usize,
+}
+
+impl Quota {
+    fn per_member(&self) -> usize {
+        match self.members {
+            0 => 0,
+            members => self.tasks.div_ceil(members),
+        }
+    }
+
+    /// Takes a member out that has reached the quota with `count` tasks.
+    fn note(&mut self, count: usize) {
+        if count == self.per_member() {
+            self.members -= 1;
+            self.tasks -= count;
+        }
+    }
+}
+
+/// The tasks of a process for each of its members, as a fraction.
+#[derive(Clone, Copy)]
+struct Load {
+    tasks: usize,
+    members: usize,
+}
+
+impl Ord for Load {
+    fn cmp(&self, other: &Self) -> Ordering {
+        (self.tasks * other.members).cmp(&(other.tasks * self.members))
+    }
+}
+
+impl PartialOrd for Load {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Load {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for Load {}

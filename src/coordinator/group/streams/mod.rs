@@ -1,0 +1,35 @@
+//! Streams groups (KIP-1071): the coordinator assigns the tasks of a Kafka Streams application to its
+//! threads, and derives the internal topics from its topology.
+//!
+//! - `checks`: the checks of a heartbeat that do not depend on its group.
+//! - `settings`: the options that apply to a group.
+//! - `topics`: the numbers of tasks and of the partitions of internal topics.
+//! - `assign`: the assignor `sticky`.
+//! - `reconcile`: moves a member to its target assignment.
+//! - `admission`: finds, creates or replaces the member that sends a heartbeat.
+//! - `heartbeat`: decides the outcome of a heartbeat.
+//! - `endpoints`: the partitions behind each member, for interactive queries.
+//! - `members`: applies heartbeats, departures, timeouts and records.
+//! - `describe`: describes groups.
+//! - `testkit`: sends requests in tests.
+
+mod admission;
+mod assign;
+mod checks;
+mod describe;
+mod endpoints;
+mod heartbeat;
+mod members;
+#[cfg(test)]
+mod random_test;
+mod reconcile;
+mod settings;
+#[cfg(test)]
+mod streams_test;
+#[cfg(test)]
+mod testkit;
+mod topics;
+#[cfg(test)]
+mod topics_test;
+
+pub(crate) use self::checks::check_heartbeat;

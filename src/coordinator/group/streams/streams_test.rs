@@ -1,0 +1,209 @@
+//! Stories of the members of streams groups.
+
+use std::time::Duration;
+
+use super::testkit::{heartbeat, join, owning, streams_group};
+use crate::coordinator::group::scenario::{GroupScenario, arc, secs};
+use crate::protocol::error::ErrorCode;
+use crate::protocol::newer::streams::Endpoint;
+use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest as Request;
+
+/// A group at epoch 3 in which `a` must revoke the tasks 2 and 3 for `b`.
+fn group_in_handover(options: &[(&str, &str)]) -> GroupScenario {
+    let mut group = streams_group(options);
+    assert_eq!(group.beats(join("a")), "2 [0, 1, 2, 3] []");
+    assert!(group.beats(join("b")).starts_with("3 []"));
+    group
+}
+
+#[test]
+fn a_task_moves_only_after_its_owner_has_revoked_it() {
+    let mut group = group_in_handover(&[]);
+    assert_eq!(group.beats(heartbeat("a", 2)), "2 [0, 1] []");
+    assert_eq!(group.beats(heartbeat("b", 3)), "3");
+    assert_eq!(&*group.streams_description().group_state, "Reconciling");
+    assert_eq!(group.beats(owning("a", 2, &[0, 1], &[])), "3");
+    assert_eq!(group.beats(heartbeat("b", 3)), "3 [2, 3] []");
+    assert_eq!(&*group.streams_description().group_state, "Stable");
+    group.new_records();
+    assert_eq!(group.beats(heartbeat("b", 3)), "3");
+    assert_eq!(group.new_records(), []);
+}
+
+#[test]
+fn a_standby_task_becomes_active_when_its_owner_leaves() {
+    let mut group = group_in_handover(&[("group.streams.num.standby.replicas", "1")]);
+    assert_eq!(group.beats(heartbeat("a", 2)), "2 [0, 1] [2, 3]");
+    assert_eq!(group.beats(owning("a", 2, &[0, 1], &[2, 3])), "3");
+    assert_eq!(group.beats(heartbeat("b", 3)), "3 [2, 3] [0, 1]");
+    assert_eq!(group.beats(heartbeat("b", -1)), "-1");
+    assert_eq!(group.beats(heartbeat("a", 3)), "4 [0, 1, 2, 3] []");
+}
+
+#[test]
+fn a_member_that_has_missed_a_response_gets_its_tasks_again() {
+    let mut group = group_in_handover(&[]);
+    group.beats(heartbeat("a", 2));
+    group.reloads();
+    assert_eq!(
+        group.beats(owning("a", 2, &[0, 1, 2, 3], &[])),
+        "2 [0, 1] []"
+    );
+}
+
+#[test]
+fn a_member_that_does_not_revoke_is_removed_also_after_a_reload() {
+    let mut group = group_in_handover(&[]);
+    group.beats(heartbeat("a", 2));
+    group.reloads();
+    group.sleeps(secs(31));
+    assert_eq!(group.beats(heartbeat("a", 2)), "UNKNOWN_MEMBER_ID");
+    assert_eq!(group.beats(heartbeat("b", 3)), "4 [0, 1, 2, 3] []");
+    group.sleeps(secs(46));
+    assert_eq!(group.listed_groups(), ["g streams Empty"]);
+    assert_eq!(group.deletes_group(), Ok(()));
+    assert!(group.scenario.machine.groups.is_empty());
+}
+
+#[test]
+fn assignments_wait_for_the_initial_delay_and_the_interval() {
+    let mut group = streams_group(&[]);
+    group.set_group_config("streams.initial.rebalance.delay.ms", "3000");
+    group.set_group_config("streams.assignment.interval.ms", "1000");
+    assert_eq!(group.beats(join("a")), "1 [] [] !5");
+    assert_eq!(group.beats(join("b")), "1 [] [] !5");
+    group.sleeps(Duration::from_millis(3100));
+    assert_eq!(group.beats(heartbeat("a", 1)), "3 [0, 2] []");
+    assert_eq!(group.beats(join("c")), "3 [] [] !5");
+    group.sleeps(secs(1));
+    assert!(group.beats(heartbeat("c", 3)).starts_with('4'));
+}
+
+#[test]
+fn all_tasks_are_revoked_while_the_topics_do_not_fit() {
+    let mut group = streams_group(&[]);
+    group.beats(join("a"));
+    group.grow_topic("t", 5);
+    assert_eq!(group.beats(heartbeat("a", 2)), "2 [] [] !2");
+    assert_eq!(group.listed_groups(), ["g streams NotReady"]);
+    group.grow_topic("log", 5);
+    assert_eq!(
+        group.beats(owning("a", 2, &[], &[])),
+        "4 [0, 1, 2, 3, 4] []"
+    );
+    group.delete_topic("t");
+    assert_eq!(group.beats(heartbeat("a", 4)), "4 [] [] !1");
+}
+
+#[test]
+fn an_older_epoch_commits_only_tasks_that_the_member_has_had_since_then() {
+    let mut group = group_in_handover(&[]);
+    group.beats(heartbeat("a", 2));
+    group.beats(owning("a", 2, &[0, 1], &[]));
+    group.reloads();
+    let stale = Err(ErrorCode::StaleMemberEpoch);
+    assert_eq!(group.commits("a", 2, 7), Ok(Ok(())));
+    assert_eq!(group.commits("a", 1, 7), stale);
+    assert_eq!(group.commits("a", 4, 7), stale);
+    assert_eq!(group.commits("b", 2, 7), stale);
+    assert_eq!(
+        group.deletes_offset(),
+        Ok(Err(ErrorCode::GroupSubscribedToTopic))
+    );
+}
+
+#[test]
+fn a_static_member_returns_without_a_rebalance() {
+    let with_instance = |request| Request {
+        instance_id: Some(arc("i")),
+        process_id: Some(arc("p")),
+        ..request
+    };
+    let mut group = streams_group(&[("group.streams.max.size", "1")]);
+    group.beats(with_instance(join("a")));
+    assert_eq!(group.beats(join("x")), "GROUP_MAX_SIZE_REACHED");
+    assert_eq!(
+        group.beats(with_instance(join("b"))),
+        "UNRELEASED_INSTANCE_ID"
+    );
+    assert_eq!(group.beats(with_instance(heartbeat("a", -2))), "-2");
+    assert_eq!(group.beats(with_instance(join("b"))), "2 [0, 1, 2, 3] []");
+    assert_eq!(
+        group.beats(with_instance(heartbeat("a", 2))),
+        "FENCED_INSTANCE_ID"
+    );
+}
+
+#[test]
+fn a_request_to_shut_down_reaches_all_members_until_the_group_is_empty() {
+    let mut group = group_in_handover(&[]);
+    let mut leave = heartbeat("a", -1);
+    leave.shutdown_application = true;
+    group.beats(leave);
+    assert_eq!(group.beats(heartbeat("b", 3)), "4 [0, 1, 2, 3] [] !4");
+    group.beats(heartbeat("b", -1));
+    assert_eq!(group.beats(join("c")), "6 [0, 1, 2, 3] []");
+}
+
+#[test]
+fn members_learn_the_partitions_behind_each_endpoint() {
+    let mut group = streams_group(&[]);
+    let mut first = join("a");
+    first.user_endpoint = Some(Endpoint::default());
+    group.beats(first);
+    group.beats(join("b"));
+    group.beats(heartbeat("a", 2));
+    let response = group.exchanges(heartbeat("b", 3)).unwrap();
+    let listed = response.partitions_by_user_endpoint.unwrap();
+    assert_eq!(listed.len(), 1);
+    assert_eq!(listed[0].active_partitions[0].partitions, [0, 1]);
+    let mut informed = heartbeat("b", 3);
+    informed.endpoint_information_epoch = response.endpoint_information_epoch;
+    assert_eq!(
+        group
+            .exchanges(informed)
+            .unwrap()
+            .partitions_by_user_endpoint,
+        None
+    );
+}
+
+#[test]
+fn a_new_option_raises_the_epoch_and_missing_tags_are_reported() {
+    let mut group = streams_group(&[]);
+    group.beats(join("a"));
+    group.set_group_config("streams.rack.aware.assignment.tags", "zone");
+    assert_eq!(group.beats(heartbeat("a", 2)), "3 !6");
+}
+
+#[test]
+fn only_empty_groups_change_between_classic_and_streams_and_keep_their_offsets() {
+    let mut group = streams_group(&[]);
+    assert_eq!(group.commits("", -1, 7), Ok(Ok(())));
+    group.beats(join("a"));
+    assert_eq!(
+        group.joins_at_once("").error,
+        ErrorCode::InconsistentGroupProtocol
+    );
+    group.beats(heartbeat("a", -1));
+    group.stable_group(1);
+    assert_eq!(group.beats(join("a")), "GROUP_ID_NOT_FOUND");
+    assert_eq!(group.committed_offset(), 7);
+}
+
+#[test]
+fn a_topology_that_kafka_could_not_load_is_refused() {
+    let mut group = streams_group(&[]);
+    let (mut twice, mut negative) = (join("a"), join("a"));
+    twice
+        .topology
+        .as_mut()
+        .unwrap()
+        .subtopologies
+        .extend_from_within(..);
+    negative.topology.as_mut().unwrap().epoch = -1;
+    for request in [twice, negative] {
+        assert_eq!(group.beats(request), "STREAMS_INVALID_TOPOLOGY");
+    }
+    assert_eq!(group.new_records(), []);
+}
