@@ -26,6 +26,7 @@ const SHARES: &[(&str, Share)] = &[
     ("clusters_lose_nothing_under_load", Share::OneCore),
     ("twenty_consumers_share_a_partition", Share::OneCore),
     ("share_groups_move_between_brokers", Share::OneCore),
+    ("applications_count_exactly_once", Share::OneCore),
     ("clusters_change_under_load", Share::OneCore),
     ("the_commands_of_the_page_work", Share::None),
     ("a_gated_rolling_restart_causes_no_error", Share::OneCore),

@@ -17,4 +17,5 @@ mod queues;
 mod requests;
 mod security;
 mod storage;
+mod streams;
 mod transactions;

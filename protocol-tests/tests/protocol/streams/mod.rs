@@ -1,0 +1,4 @@
+//! Streams groups, for which the model is Apache Kafka 4.4.
+
+mod applications_count_exactly_once;
+mod streams_groups_match_kafka;
