@@ -119,6 +119,7 @@ fn unreadable_records(bad: &BadRecord) -> ErrorCode {
         BadRecord::Decompression(_) | BadRecord::Batch(_) => ErrorCode::UnknownServerError,
         BadRecord::CutShort { .. }
         | BadRecord::Malformed { .. }
+        | BadRecord::TooLarge { .. }
         | BadRecord::TrailingData
         | BadRecord::Messages(_) => ErrorCode::InvalidRecord,
     }

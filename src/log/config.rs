@@ -3,6 +3,7 @@
 
 use crate::protocol::records::batch::TimestampType;
 use crate::protocol::records::compress::Compression;
+use crate::protocol::records::record::RECORD_BYTES_MAX;
 
 /// The options of a log. Fields without a comment are named after their topic option.
 #[derive(Clone, Debug, PartialEq)]
@@ -15,6 +16,8 @@ pub(crate) struct LogConfig {
     pub(crate) max_message_bytes: usize,
     /// The size limit of a batch after decompression.
     pub(crate) inflated_bytes_max: u64,
+    /// `max.decompressed.message.bytes`: the size limit of one record of a compressed batch.
+    pub(crate) record_bytes_max: u64,
     pub(crate) timestamp_type: TimestampType,
     pub(crate) timestamp_before_max_ms: i64,
     pub(crate) timestamp_after_max_ms: i64,
@@ -53,6 +56,7 @@ impl Default for LogConfig {
             index_interval_bytes: 4096,
             max_message_bytes: 1_048_588,
             inflated_bytes_max: 128 << 20,
+            record_bytes_max: RECORD_BYTES_MAX,
             timestamp_type: TimestampType::CreateTime,
             timestamp_before_max_ms: i64::MAX,
             timestamp_after_max_ms: 3_600_000,

@@ -15,7 +15,7 @@ use crate::protocol::records::batch::{
 };
 use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::compress::{Codec, Compression};
-use crate::protocol::records::record::{BadRecord, RecordSummary, Records, validate_records};
+use crate::protocol::records::record::{BadRecord, RecordSummary, Records, validate_limited_records};
 
 /// The maximum number of record errors in a Produce response.
 const RECORD_ERRORS_MAX: usize = 10_000;
@@ -202,7 +202,8 @@ fn check_records(
     let mut errors = RecordErrors::default();
     let mut max_timestamp = -1;
     let mut has_gaps = false;
-    validate_records(batch, inflated_bytes, |record| {
+    let record_bytes_max = context.config.record_bytes_max;
+    validate_limited_records(batch, inflated_bytes, record_bytes_max, |record| {
         has_gaps |= compressed && record.offset_delta != record.index;
         max_timestamp = max_timestamp.max(header.record_timestamp(record.timestamp_delta));
         errors.check_record(&record, header, context);

@@ -237,6 +237,7 @@ fn build_offset_map(
         }
         let next = closed.get(at + 1).map_or(end, |next| next.base_offset);
         let mut mapping = OffsetMapBuilder {
+            record_bytes_max: reader.config().record_bytes_max,
             map: &mut map,
             txns: &mut txns,
             stats,
@@ -256,6 +257,7 @@ struct OffsetMapBuilder<'a> {
     txns: &'a mut CleanedTxns,
     stats: &'a mut CompactionStats,
     start: i64,
+    record_bytes_max: u64,
 }
 
 impl OffsetMapBuilder<'_> {
@@ -306,6 +308,7 @@ impl OffsetMapBuilder<'_> {
             return Ok(true);
         }
         let bad = |source| records_fault(segment, found, source);
+        filter::check_record_sizes(&batch, self.record_bytes_max).map_err(bad)?;
         let records = Records::decompress(&batch, INFLATED_BYTES_MAX).map_err(bad)?;
         for record in records.iter() {
             let record = record.map_err(bad)?;
@@ -466,6 +469,10 @@ impl SegmentCleaner<'_> {
         let batch = parse_batch(segment, scan, found)?;
         self.stats.records_read += u64::try_from(header.records_count).unwrap_or(0);
         let retention = self.retention_of_batch(&batch, out)?;
+        if !retention.discard {
+            filter::check_record_sizes(&batch, self.reader.config().record_bytes_max)
+                .map_err(|source| records_fault(segment, found, source))?;
+        }
         let keeps_tombstones = !self.is_past_horizon(&header);
         let filtered = filter::filter_batch(&batch, retention, |offset, record| {
             let is_needed = record.value.is_some() || keeps_tombstones;

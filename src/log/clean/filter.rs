@@ -10,7 +10,7 @@
 use crate::protocol::records::batch::{Batch, BatchHeader, HEADER_LEN, LOG_OVERHEAD};
 use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::compress::Codec;
-use crate::protocol::records::record::{BadRecord, Record, Records};
+use crate::protocol::records::record::{BadRecord, RECORD_BYTES_MAX, Record, Records, validate_limited_records};
 
 /// The maximum size of the decompressed records of a batch, which is also Kafka's limit.
 pub(crate) const INFLATED_BYTES_MAX: u64 = i32::MAX as u64;
@@ -44,6 +44,15 @@ pub(crate) enum RetainedBytes {
 pub(crate) struct FilteredBatch {
     pub(crate) kept: RetainedBytes,
     pub(crate) records: u64,
+}
+
+/// Returns an error if a compressed batch has a record above the limit of its topic, since compaction
+/// would load that record into memory. A follower, or a leader under a higher limit, can store one.
+pub(super) fn check_record_sizes(batch: &Batch<'_>, bytes_max: u64) -> Result<(), BadRecord> {
+    if bytes_max >= RECORD_BYTES_MAX || batch.header.codec() == Ok(Codec::None) {
+        return Ok(());
+    }
+    validate_limited_records(batch, INFLATED_BYTES_MAX, bytes_max, drop)
 }
 
 /// Removes the records of a batch for which `is_retained` returns false. Control records are always kept.
@@ -228,5 +237,16 @@ mod tests {
         assert_eq!(header.codec().unwrap(), Codec::None);
         // Compacting the empty batch again does not change it.
         assert_eq!(rewritten(kept(&empty, retention, &[])), empty);
+    }
+
+    #[test]
+    fn only_a_compressed_record_can_be_too_large_for_compaction() {
+        let check = |codec, limit| {
+            let bytes = sample(codec, &[Some(b"small"), Some(&[0; 500])]);
+            check_record_sizes(&Batch::parse(&bytes).unwrap(), limit)
+        };
+        let refused = check(Codec::Zstd, 500);
+        assert!(matches!(refused, Err(BadRecord::TooLarge { index: 1, .. })));
+        assert!(check(Codec::Zstd, 600).is_ok() && check(Codec::None, 500).is_ok());
     }
 }

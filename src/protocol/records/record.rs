@@ -11,6 +11,9 @@ use super::batch::{BadBatch, Batch};
 use super::compress::{self, Codec, Decompressor};
 use crate::base::varint;
 
+/// The default and the highest value of `max.decompressed.message.bytes`.
+pub(crate) const RECORD_BYTES_MAX: u64 = 2_147_483_639;
+
 /// The reason why the messages of a batch in format 0 or 1 are invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum BadMessages {
@@ -41,6 +44,8 @@ pub(crate) enum BadRecord {
     CutShort { index: i32 },
     #[error("record {index} has an invalid size")]
     Malformed { index: i32 },
+    #[error("record {index} has {size} bytes, more than max.decompressed.message.bytes={limit}")]
+    TooLarge { index: i32, size: u64, limit: u64 },
     #[error("there is unexpected data after the last record")]
     TrailingData,
     #[error(transparent)]
@@ -67,6 +72,16 @@ pub(crate) fn validate_records(
     limit: u64,
     visit: impl FnMut(RecordSummary),
 ) -> Result<(), BadRecord> {
+    validate_limited_records(batch, limit, u64::MAX, visit)
+}
+
+/// The same with a limit for each record of a compressed batch. A larger record is not decompressed.
+pub(crate) fn validate_limited_records(
+    batch: &Batch<'_>,
+    limit: u64,
+    record_bytes_max: u64,
+    visit: impl FnMut(RecordSummary),
+) -> Result<(), BadRecord> {
     let count = batch.header.records_count;
     let bytes = batch.records_bytes();
     let codec = batch.header.codec()?;
@@ -74,7 +89,7 @@ pub(crate) fn validate_records(
         return validate_source(SliceSource(bytes), count, visit);
     }
     let stream = Decompressor::new(codec, bytes, limit)?;
-    validate_source(StreamSource::new(stream), count, visit)
+    validate_source(StreamSource::new(stream, record_bytes_max), count, visit)
 }
 
 fn validate_source(
@@ -94,6 +109,10 @@ fn validate_source(
 
 fn validate_record(source: &mut impl RecordSource, index: i32) -> Result<RecordSummary, BadRecord> {
     let size = validate_length(source.varint(index)?, index)?;
+    let limit = source.record_bytes_max();
+    if size > limit {
+        return Err(BadRecord::TooLarge { index, size, limit });
+    }
     let end = source
         .position()
         .checked_add(size)
@@ -161,6 +180,11 @@ trait RecordSource {
     /// Increases with every byte read. Only differences between positions are meaningful.
     fn position(&self) -> u64;
     fn is_at_end(&mut self) -> Result<bool, BadRecord>;
+
+    /// The largest size of a record, without its length field.
+    fn record_bytes_max(&self) -> u64 {
+        u64::MAX
+    }
 }
 
 /// Uncompressed records in memory.
@@ -202,10 +226,11 @@ struct StreamSource<'a> {
     /// The number of bytes that were read and are no longer in the window.
     consumed_bytes: u64,
     ended: bool,
+    record_bytes_max: u64,
 }
 
 impl<'a> StreamSource<'a> {
-    fn new(stream: Decompressor<'a>) -> Self {
+    fn new(stream: Decompressor<'a>, record_bytes_max: u64) -> Self {
         Self {
             stream,
             window: vec![0; WINDOW_BYTES].into_boxed_slice(),
@@ -213,6 +238,7 @@ impl<'a> StreamSource<'a> {
             end: 0,
             consumed_bytes: 0,
             ended: false,
+            record_bytes_max,
         }
     }
 
@@ -289,6 +315,10 @@ impl RecordSource for StreamSource<'_> {
         self.fill_window(1)?;
         Ok(self.start == self.end)
     }
+
+    fn record_bytes_max(&self) -> u64 {
+        self.record_bytes_max
+    }
 }
 
 fn take_varint(input: &mut &[u8], index: i32) -> Result<i32, BadRecord> {
@@ -345,6 +375,7 @@ impl<'a> Record<'a> {
             BadRecord::Batch(_)
             | BadRecord::Decompression(_)
             | BadRecord::Malformed { .. }
+            | BadRecord::TooLarge { .. }
             | BadRecord::TrailingData
             | BadRecord::Messages(_) => bad,
         })

@@ -36,6 +36,7 @@ pub(super) fn log_config(topic: &TopicConfig, broker: &BrokerConfig) -> LogConfi
         index_interval_bytes: u64::try_from(topic.index_interval_bytes).unwrap_or(0),
         max_message_bytes: usize::try_from(topic.max_message_bytes).unwrap_or(0),
         inflated_bytes_max: DECOMPRESSED_BYTES_LIMIT_MIN.max(request_bytes),
+        record_bytes_max: topic.max_decompressed_message_bytes.unsigned_abs().into(),
         timestamp_type: match topic.timestamp_type() {
             TimestampType::CreateTime => batch::TimestampType::CreateTime,
             TimestampType::LogAppendTime => batch::TimestampType::LogAppendTime,

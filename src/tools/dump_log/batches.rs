@@ -149,6 +149,7 @@ impl LogFile {
                 | BadRecord::Decompression(_)
                 | BadRecord::CutShort { .. }
                 | BadRecord::Malformed { .. }
+                | BadRecord::TooLarge { .. }
                 | BadRecord::TrailingData
                 | BadRecord::Messages(_) => {
                     Failure::bad_batch(self.file.path(), batch.position, why)
