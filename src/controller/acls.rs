@@ -5,10 +5,13 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use super::decision::{ControllerResult, Decision, MAX_RECORDS, too_many_records};
 use super::requests::{CreateAcls, DeleteAcls};
 use super::state::ControllerState;
+use crate::config::release::Release;
 use crate::metadata::image::acls::acl_record;
+use crate::metadata::image::features::Features;
 use crate::metadata::record::{Record, RemoveAccessControlEntryRecord};
+use crate::metadata::version::MetadataVersion;
 use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{Acl, AclFilter, PatternType};
+use crate::security::acl::{Acl, AclFilter, Network, PatternType};
 
 /// The most ACLs in the response to one DeleteAcls, which lists an ACL for each filter that selects
 /// it. Without a limit, a small request with many equal filters could take all memory.
@@ -24,7 +27,7 @@ impl ControllerState {
     ) -> ControllerResult<Vec<Result<(), Refusal>>> {
         let (mut records, mut results, mut added) = (Vec::new(), Vec::new(), HashSet::new());
         for acl in &request.acls {
-            let result = validate_acl(acl);
+            let result = validate_acl(acl).and_then(|()| validate_host(&acl.host, &self.image.features));
             if result.is_ok() && !self.image.acls.contains(acl) && added.insert(acl) {
                 if records.len() == MAX_RECORDS {
                     return Err(too_many_records());
@@ -119,6 +122,21 @@ fn validate_acl(acl: &Acl) -> Result<(), Refusal> {
     } else {
         return Ok(());
     }))
+}
+
+/// Below the level of ranges, a broker that ignores them may run in the cluster.
+fn validate_host(host: &str, features: &Features) -> Result<(), Refusal> {
+    match Network::of_host(host) {
+        None if host.is_empty() && features.release() >= Release::V4_4 => {
+            Err(invalid("Host pattern cannot be null or empty".into()))
+        }
+        Some(_) if features.metadata_version() < MetadataVersion::CIDR_ACLS => Err(Refusal::new(
+            ErrorCode::UnsupportedVersion,
+            "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.",
+        )),
+        Some(Err(why)) => Err(invalid(format!("Invalid CIDR notation '{host:.1000}': {why}"))),
+        None | Some(Ok(_)) => Ok(()),
+    }
 }
 
 fn validate_filter(filter: &AclFilter) -> Result<(), Refusal> {

@@ -7,7 +7,7 @@ use crate::declared::mistakes::Mistakes;
 use crate::declared::yaml::{Entry, Node};
 use crate::metadata::names;
 use crate::security::acl::{
-    Acl, CLUSTER_NAME, OperationCode, PatternType, Permission, Resource, WILDCARD, java_address,
+    Acl, Network, CLUSTER_NAME, OperationCode, PatternType, Permission, Resource, WILDCARD, java_address,
 };
 use crate::security::quota::limits::parse_address;
 
@@ -95,7 +95,8 @@ fn parse_host(host: &str) -> Result<String, String> {
     match parse_address(host) {
         Some(address) => Ok(java_address(address)),
         None if host == WILDCARD => Ok(host.to_owned()),
-        None => Err(format!("host must be one IP address or '*', not '{host}'")),
+        None if matches!(Network::of_host(host), Some(Ok(_))) => Ok(host.to_owned()),
+        None => Err(format!("host must be an IP address, a range in CIDR notation or '*', not '{host}'")),
     }
 }
 

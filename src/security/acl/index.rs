@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::action::{Operation, Resource};
 use super::binding::{Acl, WILDCARD, java_address};
 use super::codes::{OperationCode, PatternType, Permission, ResourceType};
+use super::network::Network;
 use super::shared_map::{SharedMap, hash_of};
 use crate::base::Uuid;
 use crate::security::principal::Principal;
@@ -28,6 +29,8 @@ pub(crate) struct AclIndex {
     patterns: SharedMap<Arc<str>, [u32; PATTERN_KINDS]>,
     /// The number of prefixed ACLs for each length. Other prefixes of a name need no lookup.
     prefix_lengths: Arc<BTreeMap<(ResourceType, usize), u32>>,
+    /// The number of ACLs with a range of addresses, for each [`Network::shape`].
+    network_shapes: Arc<BTreeMap<(bool, u8), u32>>,
     /// The ACLs that allow writing to topics, by the hash of their principal.
     topic_writers: SharedMap<u64, Arc<BTreeMap<Uuid, Arc<Entry>>>>,
 }
@@ -53,8 +56,8 @@ pub(crate) struct Grants {
 struct Entry {
     id: Uuid,
     acl: Acl,
-    /// The only address that the host of the ACL matches.
-    address: Option<IpAddr>,
+    /// The addresses that the host of the ACL matches, unless it is only a text.
+    addresses: Option<Host<'static>>,
 }
 
 /// The resources and the clients that an ACL is about.
@@ -74,9 +77,10 @@ struct Pattern<'a> {
     name: &'a str,
 }
 
-#[derive(Clone, Copy, PartialEq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Hash)]
 enum Host<'a> {
     Address(IpAddr),
+    Range(Network),
     /// The wildcard, or text that matches no client, such as a host name.
     Text(&'a str),
 }
@@ -85,8 +89,8 @@ impl AclIndex {
     /// Adds an ACL, in place of the one that has its id.
     pub(crate) fn insert(&mut self, id: Uuid, acl: Acl) {
         self.remove(id);
-        let address = matched_address(&acl.host);
-        let entry = Arc::new(Entry { id, acl, address });
+        let addresses = matched_addresses(&acl.host);
+        let entry = Arc::new(Entry { id, acl, addresses });
         let scope = entry.scope();
         let key = hash_of(scope);
         let in_scope = self.by_scope.shard_mut(&key).entry(key).or_default();
@@ -96,7 +100,7 @@ impl AclIndex {
             let of_principal = self.topic_writers.shard_mut(&key).entry(key).or_default();
             Arc::make_mut(of_principal).insert(id, entry.clone());
         }
-        self.count(scope.pattern, 1);
+        self.count(scope, 1);
         self.by_id.shard_mut(&id).insert(id, entry);
         self.version = next_version();
     }
@@ -123,7 +127,7 @@ impl AclIndex {
                 shard.remove(&key);
             }
         }
-        self.count(scope.pattern, -1);
+        self.count(scope, -1);
         self.version = next_version();
     }
 
@@ -142,7 +146,7 @@ impl AclIndex {
 
     /// Whether an equal ACL exists, under whichever id.
     pub(crate) fn contains(&self, acl: &Acl) -> bool {
-        let scope = Scope::of(acl, matched_address(&acl.host));
+        let scope = Scope::of(acl, matched_addresses(&acl.host));
         self.entries_in(scope).any(|entry| entry.acl == *acl)
     }
 
@@ -176,8 +180,9 @@ impl AclIndex {
         let mut allowing = requester.principals().into_iter().flat_map(|principal| {
             let entries = self.topic_writers.get(&hash_of(principal)).into_iter();
             let scopes = entries.flat_map(|it| it.values()).map(|it| it.scope());
-            scopes
-                .filter(move |it| it.principal == principal && requester.hosts().contains(&it.host))
+            scopes.filter(move |it| {
+                it.principal == principal && self.hosts(requester.host).any(|host| host == it.host)
+            })
         });
         let is_allowed = !is_denied(self.grants_of(requester, [wildcard].into_iter()))
             && allowing.any(|scope| is_effective(scope.pattern));
@@ -197,7 +202,7 @@ impl AclIndex {
         for pattern in patterns.filter(|pattern| self.has_acls(*pattern)) {
             grants.has_acls = true;
             for principal in requester.principals() {
-                for host in requester.hosts() {
+                for host in self.hosts(requester.host) {
                     let scope = Scope {
                         pattern,
                         principal,
@@ -208,6 +213,15 @@ impl AclIndex {
             }
         }
         grants
+    }
+
+    /// The hosts in ACLs that match a client: its address, the wildcard, and the ranges around the
+    /// address that are as large as that of some ACL.
+    fn hosts<'a>(&self, address: IpAddr) -> impl Iterator<Item = Host<'a>> {
+        let shapes = self.network_shapes.keys();
+        let shapes = shapes.filter(move |(is_v6, _)| *is_v6 == address.is_ipv6());
+        let ranges = shapes.map(move |(_, len)| Host::Range(Network::around(address, *len)));
+        [Host::Address(address), Host::Text(WILDCARD)].into_iter().chain(ranges)
     }
 
     /// The prefixes of a name that are as long as that of some ACL.
@@ -238,7 +252,10 @@ impl AclIndex {
     }
 
     /// Counts an added or a removed ACL, and forgets what no ACL uses any more.
-    fn count(&mut self, pattern: Pattern<'_>, change: i32) {
+    fn count(&mut self, Scope { pattern, host, .. }: Scope<'_>, change: i32) {
+        if let Host::Range(range) = host {
+            change_count(&mut self.network_shapes, range.shape(), change);
+        }
         let Some(kind) = pattern.kind() else { return };
         let shard = self.patterns.shard_mut(pattern.name);
         let counts = shard.entry(pattern.name.into()).or_default();
@@ -248,19 +265,14 @@ impl AclIndex {
         }
         if pattern.is_prefix {
             let key = (pattern.resource_type, pattern.name.len());
-            let lengths = Arc::make_mut(&mut self.prefix_lengths);
-            let count = lengths.entry(key).or_default();
-            *count = count.saturating_add_signed(change);
-            if *count == 0 {
-                lengths.remove(&key);
-            }
+            change_count(&mut self.prefix_lengths, key, change);
         }
     }
 
     /// The number of keys in all maps.
     #[cfg(test)]
     pub(super) fn key_count(&self) -> usize {
-        let of_patterns = self.patterns.len() + self.prefix_lengths.len();
+        let of_patterns = self.patterns.len() + self.prefix_lengths.len() + self.network_shapes.len();
         self.by_id.len() + self.by_scope.len() + self.topic_writers.len() + of_patterns
     }
 }
@@ -278,10 +290,6 @@ impl<'a> Requester<'a> {
     fn principals(self) -> [TypeAndName<'a>; 2] {
         let own = (self.principal.kind(), self.principal.name());
         [own, ("User", WILDCARD)]
-    }
-
-    fn hosts(self) -> [Host<'static>; 2] {
-        [Host::Address(self.host), Host::Text(WILDCARD)]
     }
 }
 
@@ -310,7 +318,7 @@ impl Grants {
 
 impl Entry {
     fn scope(&self) -> Scope<'_> {
-        Scope::of(&self.acl, self.address)
+        Scope::of(&self.acl, self.addresses)
     }
 
     fn allows_writing_to_topics(&self) -> bool {
@@ -320,7 +328,7 @@ impl Entry {
 }
 
 impl<'a> Scope<'a> {
-    fn of(acl: &'a Acl, address: Option<IpAddr>) -> Self {
+    fn of(acl: &'a Acl, addresses: Option<Host<'a>>) -> Self {
         let principal = acl.principal.split_once(':');
         Self {
             pattern: Pattern {
@@ -330,7 +338,7 @@ impl<'a> Scope<'a> {
             },
             // A log may contain a principal without a type, which matches no client.
             principal: principal.unwrap_or(("", &acl.principal)),
-            host: address.map_or(Host::Text(&acl.host), Host::Address),
+            host: addresses.unwrap_or(Host::Text(&acl.host)),
         }
     }
 }
@@ -354,10 +362,23 @@ impl<'a> Pattern<'a> {
     }
 }
 
-/// Kafka compares texts, so other spellings of an address match no client.
-fn matched_address(host: &str) -> Option<IpAddr> {
+/// Kafka compares the texts of single addresses, so other spellings of one match no client.
+fn matched_addresses(host: &str) -> Option<Host<'static>> {
+    if let Some(range) = Network::of_host(host) {
+        return range.ok().map(Host::Range);
+    }
     let address = host.parse().ok();
-    address.filter(|address| java_address(*address) == host)
+    let address = address.filter(|address| java_address(*address) == host);
+    address.map(Host::Address)
+}
+
+fn change_count<K: Copy + Ord>(counts: &mut Arc<BTreeMap<K, u32>>, key: K, change: i32) {
+    let counts = Arc::make_mut(counts);
+    let count = counts.entry(key).or_default();
+    *count = count.saturating_add_signed(change);
+    if *count == 0 {
+        counts.remove(&key);
+    }
 }
 
 fn next_version() -> u64 {

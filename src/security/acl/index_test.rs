@@ -26,7 +26,16 @@ const NAMES: [&str; 11] = [
 ];
 /// The names `a` and `ab` with the resources `ba` and `a` have the same concatenation.
 const PRINCIPALS: [&str; 5] = ["User:a", "User:ab", "User:*", "Group:a", "User:a:b"];
-const HOSTS: [&str; 6] = ["*", "*", "10.0.0.1", "0:0:0:0:0:0:0:1", "::1", ""];
+const HOSTS: [&str; 13] = [
+    "*", "*", "*", "*", "10.0.0.1", "0:0:0:0:0:0:0:1", "::1", "", "10.0.0.9/8", "10.0.0.2/31", "11.0.0.0/8", "::/0", "10.0.0.1/33",
+];
+/// The ranges among the hosts, each with an address in it.
+const IN_RANGE: [(&str, &str); 4] = [
+    ("10.0.0.9/8", "10.0.0.1"),
+    ("10.0.0.9/8", "10.0.0.2"),
+    ("10.0.0.2/31", "10.0.0.2"),
+    ("::/0", "::1"),
+];
 const ADDRESSES: [&str; 3] = ["10.0.0.1", "10.0.0.2", "::1"];
 
 /// The rules as Kafka's documentation states them.
@@ -87,7 +96,7 @@ fn is_allow(acl: &Acl) -> bool {
 
 fn is_about(acl: &Acl, who: Requester<'_>) -> bool {
     (acl.principal == who.principal.to_string() || acl.principal == "User:*")
-        && (acl.host == java_address(who.host) || acl.host == "*")
+        && (acl.host == java_address(who.host) || acl.host == "*" || IN_RANGE.contains(&(&acl.host, &who.host.to_string())))
 }
 
 fn names(acl: &Acl, operation: Operation) -> bool {

@@ -3,6 +3,7 @@
 //! - `codes`: the numbers in ACLs and filters.
 //! - `action`: the operations and resources that handlers ask about.
 //! - `binding`: one ACL, and filters that select ACLs.
+//! - `network`: ranges of addresses as hosts.
 //! - `index`: all ACLs of a cluster, arranged for decisions.
 //! - `shared_map`: the map that the index consists of.
 //! - `recent`: the last results of the index on each thread.
@@ -13,6 +14,7 @@ mod codes;
 mod index;
 #[cfg(test)]
 mod index_test;
+mod network;
 mod recent;
 mod shared_map;
 
@@ -20,4 +22,5 @@ pub(crate) use self::action::{Operation, Resource};
 pub(crate) use self::binding::{Acl, AclFilter, CLUSTER_NAME, WILDCARD, java_address};
 pub(crate) use self::codes::{OperationCode, PatternType, Permission, ResourceType};
 pub(crate) use self::index::{AclIndex, Requester};
+pub(crate) use self::network::Network;
 pub(crate) use self::recent::grants;
