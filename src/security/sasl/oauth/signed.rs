@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use jsonwebtoken::Algorithm;
+use tracing::warn;
 
 use super::endpoint::Endpoint;
 use super::jwt::{Claims, InvalidToken, Jwt};
@@ -15,19 +16,29 @@ pub(super) struct SignedTokens {
     pub(super) keys: Arc<KeySource>,
     pub(super) subject_claim: String,
     issuer: Option<String>,
-    audiences: Vec<String>,
+    /// `None` if the operator allows any audience.
+    audiences: Option<Vec<String>>,
     skew_ms: i64,
 }
 
 impl SignedTokens {
     pub(super) fn load(keys: Endpoint, options: &SaslOptions<'_>) -> Result<Self, ConfigError> {
         let audiences: Option<Vec<String>> = options.get("sasl.oauthbearer.expected.audience")?;
+        let audiences = audiences.unwrap_or_default();
+        let is_unverified = audiences.is_empty() && allows_unverified(options, "audience")?;
+        let issuer: Option<String> = options.get("sasl.oauthbearer.expected.issuer")?;
+        if issuer.is_none() && !allows_unverified(options, "issuer")? {
+            warn!(
+                "OAUTHBEARER accepts tokens of any issuer that has the keys: set \
+                 sasl.oauthbearer.expected.issuer, without which Kafka 4.4 does not start"
+            );
+        }
         let skew_seconds: i32 = options.get("sasl.oauthbearer.clock.skew.seconds")?;
         Ok(Self {
             keys: Arc::new(KeySource::new(keys, options)?),
             subject_claim: options.get("sasl.oauthbearer.sub.claim.name")?,
-            issuer: options.get("sasl.oauthbearer.expected.issuer")?,
-            audiences: audiences.unwrap_or_default(),
+            issuer,
+            audiences: (!is_unverified).then_some(audiences),
             skew_ms: i64::from(skew_seconds.max(0)) * 1000,
         })
     }
@@ -62,12 +73,27 @@ impl SignedTokens {
         if self.issuer.is_some() && self.issuer.as_deref() != issuer {
             return Err(InvalidToken::Issuer);
         }
-        // A token that names an audience is for others, unless that audience is expected.
-        let is_expected = |name: &&str| self.audiences.iter().any(|it| it == name);
-        let is_for_anyone = self.audiences.is_empty() && claims.get("aud").is_none();
-        if !is_for_anyone && !claims.texts("aud").iter().any(is_expected) {
-            return Err(InvalidToken::Audience);
+        if let Some(audiences) = &self.audiences {
+            // A token that names an audience is for others, unless that audience is expected.
+            let is_expected = |name: &&str| audiences.iter().any(|it| it == name);
+            let is_for_anyone = audiences.is_empty() && claims.get("aud").is_none();
+            if !is_for_anyone && !claims.texts("aud").iter().any(is_expected) {
+                return Err(InvalidToken::Audience);
+            }
         }
         Ok((claims.subject(&self.subject_claim)?.trim(), valid_until_ms))
     }
+}
+
+/// Whether the operator allows any value of a claim for which none is expected. Kafka 4.4 does not
+/// start otherwise. Here only an explicit `false` has that effect, so that files of 4.1 stay valid.
+fn allows_unverified(options: &SaslOptions<'_>, claim: &str) -> Result<bool, ConfigError> {
+    let option = format!("sasl.oauthbearer.allow.unverified.{claim}");
+    let is_allowed: bool = options.get(&option)?;
+    if !is_allowed && options.text(&option).is_some() {
+        return Err(options.error(format_args!(
+            "{option}=false needs sasl.oauthbearer.expected.{claim}"
+        )));
+    }
+    Ok(is_allowed)
 }

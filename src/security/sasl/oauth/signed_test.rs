@@ -192,6 +192,18 @@ async fn claims_are_checked_with_the_allowed_clock_skew() {
 }
 
 #[tokio::test]
+async fn only_a_missing_expectation_can_be_waived() {
+    let signer = Signer::new("one");
+    let issuer = Issuer::start(Some(signer.key_set()));
+    let allow = "sasl.oauthbearer.allow.unverified.audience";
+    let for_others = signer.token(&json!({"aud": "others"}));
+    let server = issuer.listener(&format!("{allow}=true"));
+    wait_for_outcome(&server, &for_others, "User:ann").await;
+    let server = issuer.listener(&format!("{allow}=true\n{AUDIENCES}"));
+    wait_for_outcome(&server, &for_others, "audience").await;
+}
+
+#[tokio::test]
 async fn a_token_cannot_choose_how_it_is_verified() {
     let (signer, none) = (Signer::new("one"), json!({}));
     let issuer = Issuer::start(Some(signer.key_set()));
