@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::base::{LeaderEpoch, NodeId, PartitionEpoch, TopicId};
 use crate::machine::Now;
+use crate::config::release::Release;
 use crate::metadata::image::configs::{DynamicOptions, Resource};
 use crate::metadata::image::topics::{LeaderRecovery, Partition};
 use crate::metadata::names;
@@ -384,6 +385,10 @@ impl ControllerState {
         let current_count = topic.partitions.len();
         let current_count = i32::try_from(current_count).expect("partitions are counted by int32");
         let additional = additional_partition_count(request, current_count)?;
+        if additional > MAX_RECORDS && self.image.features.release() >= Release::V4_4 {
+            let message = "Excessively large number of additional partitions per request.";
+            return Err(Refusal::new(ErrorCode::PolicyViolation, message));
+        }
         let factor = first.replicas.len();
         let partitions = match &request.assignments {
             None if additional > MAX_RECORDS => return Err(too_many_records()),
