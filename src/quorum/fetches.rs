@@ -28,7 +28,7 @@ pub(crate) enum FetchedLog {
 impl QuorumView {
     /// Continues the log of an observer that ends at `offset` with a batch of `last_epoch`
     /// (ReplicatedLog.validateOffsetAndEpoch). This waits for the disk.
-    pub(crate) fn fetch(&self, offset: i64, last_epoch: i32) -> Result<FetchedLog, Fault> {
+    pub(crate) fn fetch(&self, offset: i64, last_epoch: i32, bytes_max: i32) -> Result<FetchedLog, Fault> {
         let (start, epoch_end) = {
             let log = self.shared.log.lock();
             (log.log_start(), log.end_offset_for_epoch(last_epoch))
@@ -43,7 +43,8 @@ impl QuorumView {
         if epoch != last_epoch || end_offset < offset {
             return Ok(FetchedLog::Diverging { epoch, end_offset });
         }
-        let records = self.read_committed(offset, FETCH_BYTES_MAX as usize)?;
+        let bytes_max = usize::try_from(bytes_max.min(FETCH_BYTES_MAX)).unwrap_or(0);
+        let records = self.read_committed(offset, bytes_max)?;
         Ok(FetchedLog::Records(records.unwrap_or_default()))
     }
 

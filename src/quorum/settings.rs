@@ -55,6 +55,10 @@ pub(crate) struct Settings {
     pub(crate) snapshot_interval: Duration,
     /// The limits for old snapshots and segments.
     pub(crate) retention: Retention,
+    /// The value of controller.quorum.fetch.max.bytes.
+    pub(crate) fetch_bytes_max: i32,
+    /// The value of controller.quorum.fetch.snapshot.max.bytes.
+    pub(crate) snapshot_fetch_bytes_max: i32,
     pub(crate) timeouts: Timeouts,
 }
 
@@ -112,6 +116,8 @@ impl Settings {
                 bytes: Some(100 << 20),
                 age_ms: Some(7 * 24 * 3600 * 1000),
             },
+            fetch_bytes_max: 1 << 20,
+            snapshot_fetch_bytes_max: 1 << 20,
             timeouts: Timeouts {
                 fetch: Duration::from_secs(2),
                 election: Duration::from_secs(1),

@@ -67,6 +67,8 @@ pub(super) fn quorum_settings(
             bytes: u64::try_from(config.metadata_max_retention_bytes).ok(),
             age_ms: Some(config.metadata_max_retention_ms).filter(|ms| *ms >= 0),
         },
+        fetch_bytes_max: config.controller_quorum_fetch_max_bytes,
+        snapshot_fetch_bytes_max: config.controller_quorum_fetch_snapshot_max_bytes,
         timeouts: quorum::Timeouts {
             fetch: time(config.controller_quorum_fetch_timeout_ms),
             election: time(config.controller_quorum_election_timeout_ms),

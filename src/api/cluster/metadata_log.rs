@@ -120,8 +120,9 @@ async fn read_log(
         }
     }
     let is_controller = wanted.unknown_tagged_fields.contains_key(&tags::LEADER_LOG);
+    let bytes_max = request.max_bytes;
     let read = move |quorum: &QuorumView| {
-        let fetched = quorum.fetch(offset, last_epoch)?;
+        let fetched = quorum.fetch(offset, last_epoch, bytes_max)?;
         let next_offset = match fetched {
             FetchedLog::Snapshot(id) => id.end_offset,
             FetchedLog::Records(_) | FetchedLog::Diverging { .. } => offset,

@@ -24,7 +24,6 @@ use crate::protocol::error::ErrorCode;
 use crate::protocol::tags;
 use crate::quorum::fault::Fault;
 use crate::quorum::rpc::peers::decode_response;
-use crate::quorum::settings::FETCH_BYTES_MAX;
 use crate::quorum::shared::{LeaderAndEpoch, Shared};
 use crate::quorum::storage::received::check_batches;
 use crate::quorum::storage::snapshot::{self, SnapshotId};
@@ -317,7 +316,7 @@ impl<C: LogCopy> Observer<C> {
         let request = FetchRequest::default()
             .with_cluster_id(Some(StrBytes::from_string(settings.cluster_id.clone())))
             .with_max_wait_ms(wait.as_millis().try_into().unwrap_or(0))
-            .with_max_bytes(FETCH_BYTES_MAX)
+            .with_max_bytes(settings.fetch_bytes_max)
             .with_topics(vec![topic]);
         let id = BrokerId(settings.node_id.0);
         match version {
@@ -342,7 +341,7 @@ impl<C: LogCopy> Observer<C> {
         FetchSnapshotRequest::default()
             .with_cluster_id(Some(StrBytes::from_string(settings.cluster_id.clone())))
             .with_replica_id(BrokerId(settings.node_id.0))
-            .with_max_bytes(FETCH_BYTES_MAX)
+            .with_max_bytes(settings.snapshot_fetch_bytes_max)
             .with_topics(vec![topic])
     }
 }
