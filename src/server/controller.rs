@@ -63,6 +63,11 @@ pub(super) async fn start(
     });
     let dispatcher = ApiDispatcher::Controller(services.clone());
     listeners.listen()?.serve(dispatcher, node, listener_tasks);
+    if config.controller_quorum_auto_join_enable && !node.quorum.is_only_voter() {
+        let quorum = node.quorum.clone();
+        let join = async move { Box::pin(quorum.join_voters()).await };
+        node.tasks.spawn_until_stopped("auto-join", join);
+    }
     node.view.controller.set(services.clone());
     let listener = settings::controller_listener(config);
     Ok(Arc::new(LocalDispatcher::new(services, listener)))

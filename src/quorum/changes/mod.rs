@@ -7,9 +7,11 @@
 //!
 //! - `rules`: which changes are allowed, with Kafka's messages
 //! - `requested`: adds and removes a voter
+//! - `auto_join`: a controller asks to be added
 //! - `moved`: records the new address of a voter
 //! - `probe`: asks a controller whether it can take part
 
+mod auto_join;
 pub(super) mod moved;
 mod probe;
 pub(super) mod requested;
