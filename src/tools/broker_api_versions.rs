@@ -13,6 +13,7 @@ use super::output::{print_error, print_line};
 use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use super::tool::Tool;
 use crate::client::Cluster;
+use crate::config::release::Release;
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
 
@@ -25,8 +26,11 @@ pub(crate) const TOOL: Tool = Tool::with_options(
     |options| Box::pin(run(options)),
 );
 
-/// The APIs of the clients of Kafka 4.1: key, name, oldest and newest version.
-const CLIENT_APIS: &[(i16, &str, i16, i16)] = &[
+/// The key, the name, the oldest and the newest version of an API.
+type Api = (i16, &'static str, i16, i16);
+
+/// The APIs of the clients of Kafka 4.1.
+const CLIENT_APIS: &[Api] = &[
     (0, "Produce", 3, 13),
     (1, "Fetch", 4, 18),
     (2, "ListOffsets", 1, 10),
@@ -106,6 +110,42 @@ const CLIENT_APIS: &[(i16, &str, i16, i16)] = &[
     (92, "DeleteShareGroupOffsets", 0, 0),
 ];
 
+/// Those that are new or have more versions in Kafka 4.4.
+const NEWER_APIS: &[Api] = &[
+    (2, "ListOffsets", 1, 11),
+    (18, "ApiVersions", 0, 5),
+    (27, "WriteTxnMarkers", 1, 2),
+    (28, "TxnOffsetCommit", 0, 6),
+    (35, "DescribeLogDirs", 1, 5),
+    (42, "DeleteGroups", 0, 3),
+    (78, "ShareFetch", 1, 2),
+    (79, "ShareAcknowledge", 1, 2),
+    (80, "AddRaftVoter", 0, 1),
+    (85, "WriteShareGroupState", 0, 1),
+    (87, "ReadShareGroupStateSummary", 0, 1),
+    (88, "StreamsGroupHeartbeat", 0, 1),
+    (89, "StreamsGroupDescribe", 0, 1),
+    (90, "DescribeShareGroupOffsets", 0, 1),
+    (93, "StreamsGroupTopologyDescriptionUpdate", 0, 0),
+    (94, "UnregisterController", 0, 0),
+];
+
+/// The APIs of Kafka 4.4 that only controllers serve. They are listed only if a node has them.
+const CONTROLLER_APIS: &[Api] = &[
+    (52, "Vote", 0, 2),
+    (53, "BeginQuorumEpoch", 0, 1),
+    (54, "EndQuorumEpoch", 0, 1),
+    (56, "AlterPartition", 2, 3),
+    (58, "Envelope", 0, 0),
+    (59, "FetchSnapshot", 0, 1),
+    (62, "BrokerRegistration", 0, 4),
+    (63, "BrokerHeartbeat", 0, 2),
+    (67, "AllocateProducerIds", 0, 0),
+    (70, "ControllerRegistration", 0, 0),
+    (73, "AssignReplicasToDirs", 0, 0),
+    (82, "UpdateRaftVoter", 0, 0),
+];
+
 /// The time between requests while the cluster has no broker.
 const BACKOFF: Duration = Duration::from_millis(50);
 
@@ -136,10 +176,15 @@ async fn list_versions(options: &Options) -> Result<(), Exception> {
         clock::sleep(BACKOFF).await;
         cluster.metadata(Some(&[])).await?;
     }
-    for id in cluster.brokers().keys() {
-        print_line(describe_broker(&cluster, *id).await);
-    }
+    print_nodes(&cluster, Release::V4_1).await;
     Ok(())
+}
+
+/// Prints the APIs of all nodes as the tools of a release do.
+pub(super) async fn print_nodes(cluster: &Cluster, release: Release) {
+    for id in cluster.brokers().keys() {
+        print_line(describe_broker(cluster, *id, release).await);
+    }
 }
 
 /// The error of Kafka's tool if no server responds.
@@ -164,26 +209,31 @@ fn no_broker_error(error: Exception, servers: &str) -> Exception {
     Exception::new("java.lang.RuntimeException", message)
 }
 
-async fn describe_broker(cluster: &Cluster, id: i32) -> String {
+async fn describe_broker(cluster: &Cluster, id: i32, release: Release) -> String {
     let broker = &cluster.brokers()[&id];
     let rack = broker.rack.as_deref().unwrap_or("null");
     let (host, port) = (&broker.host, broker.port);
     let apis = match cluster.open_connection(id).await {
-        Ok(connection) => describe_apis(connection.api_versions()),
+        Ok(connection) => describe_apis(connection.api_versions(), release),
         Err(error) => format!("ERROR: {}", Exception::from(error)),
     };
     format!("{host}:{port} (id: {id} rack: {rack} isFenced: false) -> {apis}")
 }
 
 /// Describes the APIs of a broker and the newest version of each that Kafka's clients would use.
-fn describe_apis(response: &ApiVersionsResponse) -> String {
-    let unsupported = CLIENT_APIS
-        .iter()
+fn describe_apis(response: &ApiVersionsResponse, release: Release) -> String {
+    let (newer, of_controllers): (&[Api], &[Api]) = match release < Release::V4_4 {
+        true => (&[], &[]),
+        false => (NEWER_APIS, CONTROLLER_APIS),
+    };
+    let of_clients = newer.iter().chain(CLIENT_APIS);
+    let unsupported = of_clients
+        .clone()
         .map(|(key, name, ..)| (*key, format!("{name}({key}): UNSUPPORTED")));
     let mut apis: BTreeMap<i16, String> = unsupported.collect();
     for api in &response.api_keys {
         let (key, min, max) = (api.api_key, api.min_version, api.max_version);
-        let known = CLIENT_APIS.iter().find(|(known, ..)| *known == key);
+        let known = of_clients.clone().chain(of_controllers).find(|(known, ..)| *known == key);
         let mut text = match known {
             Some((_, name, ..)) => format!("{name}({key}): {min}"),
             None => format!("UNKNOWN({key}): {min}"),
@@ -219,7 +269,7 @@ mod tests {
                 .with_max_version(max)
         };
         let apis = vec![api(0, 3, 99), api(1, 0, 3), api(2, 20, 21), api(999, 1, 1)];
-        let text = describe_apis(&ApiVersionsResponse::default().with_api_keys(apis));
+        let text = describe_apis(&ApiVersionsResponse::default().with_api_keys(apis), Release::V4_1);
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(
             lines[..5],

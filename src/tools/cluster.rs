@@ -5,12 +5,14 @@ use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 
 use super::admin::{self, request_error};
+use super::broker_api_versions;
 use super::exception::Exception;
 use super::output::{Width, print_line, print_table};
 use super::session::ClientProperties;
 use super::subcommands::{Argument, Call, Command, Parser};
 use super::tool::Tool;
 use crate::client::{Cluster, EndpointType};
+use crate::config::release::Release;
 
 const SERVER: Argument = admin::bootstrap_server("-b");
 const CONTROLLER: Argument = admin::bootstrap_controller("-C");
@@ -20,6 +22,8 @@ const CONFIG: Argument = Argument::with_value(
     "FILE",
     "A file with options of the client, such as request.timeout.ms.",
 );
+const COMMAND_CONFIG: Argument =
+    Argument::with_value("--command-config", "", "FILE", "The newer name of --config.");
 const ID: Argument = Argument::with_value("--id", "-i", "ID", "The id of the broker.")
     .number::<i32>()
     .required();
@@ -39,17 +43,22 @@ pub(crate) const TOOL: Tool = Tool::with_subcommands(
             Command {
                 name: "cluster-id",
                 text: "Print the id of the cluster.",
-                arguments: &[SERVER, CONTROLLER, CONFIG],
+                arguments: &[SERVER, CONTROLLER, CONFIG, COMMAND_CONFIG],
             },
             Command {
                 name: "unregister",
                 text: "Remove the registration of a broker that has stopped for good.",
-                arguments: &[SERVER, CONTROLLER, CONFIG, ID],
+                arguments: &[SERVER, CONTROLLER, CONFIG, COMMAND_CONFIG, ID],
             },
             Command {
                 name: "list-endpoints",
                 text: "List the addresses of the brokers, or of the controllers.",
-                arguments: &[SERVER, CONTROLLER, CONFIG, FENCED],
+                arguments: &[SERVER, CONTROLLER, CONFIG, COMMAND_CONFIG, FENCED],
+            },
+            Command {
+                name: "api-versions",
+                text: "List the versions of the APIs of each broker, or of each controller.",
+                arguments: &[SERVER, CONTROLLER, CONFIG, COMMAND_CONFIG],
             },
         ],
     },
@@ -57,7 +66,13 @@ pub(crate) const TOOL: Tool = Tool::with_subcommands(
 );
 
 async fn execute(call: &Call) -> Result<(), Exception> {
-    let properties = ClientProperties::read(call.value(CONFIG.long))?;
+    let (older, newer) = (call.value(CONFIG.long), call.value(COMMAND_CONFIG.long));
+    if older.is_some() && newer.is_some() {
+        return Err(Exception::terse(
+            "--config and --command-config cannot be specified together.",
+        ));
+    }
+    let properties = ClientProperties::read(older.or(newer))?;
     if call.has(FENCED.long) && call.has(CONTROLLER.long) {
         return Err(Exception::illegal_argument(
             "The option --include-fenced-brokers is only supported with --bootstrap-server option",
@@ -70,6 +85,9 @@ async fn execute(call: &Call) -> Result<(), Exception> {
     let described = admin::describe_cluster(&mut cluster, call.has(FENCED.long)).await?;
     if call.command.name == "cluster-id" {
         print_line(format_args!("Cluster ID: {}", described.cluster_id));
+    } else if call.command.name == "api-versions" {
+        cluster.refresh().await.map_err(request_error)?;
+        broker_api_versions::print_nodes(&cluster, Release::V4_4).await;
     } else {
         print_endpoints(&described.brokers, cluster.endpoint_type());
     }

@@ -14,7 +14,7 @@ use super::console_printer::{
 use super::exception::Exception;
 use super::options::{OptionSpec, Options, Syntax, key_values};
 use super::output::print_error;
-use super::session::{BOOTSTRAP_SERVER, ClientProperties, invalid_value};
+use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, invalid_value};
 use super::tool::Tool;
 use crate::client::{
     Cluster, Consumer, ConsumerError, ConsumerOptions, EARLIEST, GroupError, GroupMember,
@@ -54,7 +54,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
                 "read_uncommitted, or read_committed without records of aborted transactions.",
             ),
             OptionSpec::with_value(
-                "property",
+                "formatter-property",
                 "String: key=value",
                 "What to print: print.timestamp, print.partition, print.offset, print.headers, \
                  print.key, print.value, key.separator, line.separator, headers.separator, \
@@ -65,14 +65,25 @@ pub(crate) const TOOL: Tool = Tool::with_options(
             VALUE_DESERIALIZER,
             FORMATTER,
             OptionSpec::with_value(
-                "consumer-property",
+                "command-property",
                 "String: key=value",
                 "An option of the consumer, such as auto.offset.reset.",
+            ),
+            COMMAND_CONFIG,
+            OptionSpec::with_value(
+                "property",
+                "String: key=value",
+                "The older name of --formatter-property.",
+            ),
+            OptionSpec::with_value(
+                "consumer-property",
+                "String: key=value",
+                "The older name of --command-property.",
             ),
             OptionSpec::with_value(
                 "consumer.config",
                 "String: file",
-                "A file with such options.",
+                "The older name of --command-config.",
             ),
             OptionSpec::flag(
                 "skip-message-on-error",
@@ -113,9 +124,11 @@ struct Reader {
 impl Reader {
     async fn start(options: &Options) -> Result<(Printer, Self), ExitCode> {
         check(options)?;
-        let mut properties = ClientProperties::read(options.value("consumer.config"))
+        let pairs = options.either("consumer-property", "command-property")?;
+        let file = options.either("consumer.config", COMMAND_CONFIG.name)?;
+        let mut properties = ClientProperties::read(options.value(file))
             .map_err(|error| fail(&error))?;
-        for (name, value) in key_values(options.values("consumer-property")) {
+        for (name, value) in key_values(options.values(pairs)) {
             properties.set(&name, &value);
         }
         let group_id = group_id(options, &properties)?;
@@ -137,7 +150,7 @@ impl Reader {
             metadata_max_age_ms: properties
                 .number("metadata.max.age.ms", defaults.metadata_max_age_ms),
         });
-        let printer = Printer::new(options, "property")?;
+        let printer = Printer::new(options, options.either("property", "formatter-property")?)?;
         let member = match options.number::<i32>("partition")? {
             Some(partition) => {
                 let topic = options.value("topic").unwrap_or_default().to_owned();

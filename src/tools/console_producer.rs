@@ -12,7 +12,7 @@ use tracing::error;
 use super::exception::Exception;
 use super::options::{OptionSpec, Options, Syntax, key_values};
 use super::output::print_error;
-use super::session::{BOOTSTRAP_SERVER, ClientProperties, invalid_value};
+use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, invalid_value};
 use super::tool::Tool;
 use crate::client::{Cluster, FailedBatch, Headers, NewRecord, Producer, ProducerOptions};
 use crate::os::tasks;
@@ -33,7 +33,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
                 "none, gzip, snappy, lz4 or zstd; gzip if there is no value.",
             ),
             OptionSpec::with_value(
-                "property",
+                "reader-property",
                 "String: key=value",
                 "How to read lines: parse.key, key.separator, parse.headers, headers.delimiter, \
                  headers.separator, headers.key.separator, null.marker, ignore.error.",
@@ -44,14 +44,25 @@ pub(crate) const TOOL: Tool = Tool::with_options(
                 "A file with such properties.",
             ),
             OptionSpec::with_value(
-                "producer-property",
+                "command-property",
                 "String: key=value",
                 "An option of the producer, such as acks or delivery.timeout.ms.",
+            ),
+            COMMAND_CONFIG,
+            OptionSpec::with_value(
+                "property",
+                "String: key=value",
+                "The older name of --reader-property.",
+            ),
+            OptionSpec::with_value(
+                "producer-property",
+                "String: key=value",
+                "The older name of --command-property.",
             ),
             OptionSpec::with_value(
                 "producer.config",
                 "String: file",
-                "A file with such options.",
+                "The older name of --command-config.",
             ),
             OptionSpec::with_value(
                 "request-required-acks",
@@ -104,6 +115,11 @@ const DELIVERY_TIMEOUT_MS: u64 = 120_000;
 const MAX_BLOCK_MS: u64 = 60_000;
 const MAX_REQUEST_BYTES: u64 = 1 << 20;
 
+/// The options that Kafka 4.2 has renamed, each with its newer and its older name.
+const CONFIG_FILE: [&str; 2] = [COMMAND_CONFIG.name, "producer.config"];
+const PRODUCER_PROPERTY: [&str; 2] = ["command-property", "producer-property"];
+const READER_PROPERTY: [&str; 2] = ["reader-property", "property"];
+
 /// The options that are numbers.
 const NUMBERS: [&str; 10] = [
     "request-timeout-ms",
@@ -139,6 +155,9 @@ async fn run(options: Options) -> ExitCode {
 }
 
 fn check_values(options: &Options) -> Result<(), ExitCode> {
+    for [new, old] in [CONFIG_FILE, PRODUCER_PROPERTY, READER_PROPERTY] {
+        options.either(new, old)?;
+    }
     for name in NUMBERS {
         options.number::<i64>(name)?;
     }
@@ -155,8 +174,9 @@ fn check_values(options: &Options) -> Result<(), ExitCode> {
 
 async fn produce(options: &Options) -> Result<(), Exception> {
     let topic = options.value("topic").unwrap_or_default();
-    let mut properties = ClientProperties::read(options.value("producer.config"))?;
-    for (name, value) in key_values(options.values("producer-property")) {
+    let values = |[new, old]: [&'static str; 2]| options.values(new).chain(options.values(old));
+    let mut properties = ClientProperties::read(values(CONFIG_FILE).last())?;
+    for (name, value) in key_values(values(PRODUCER_PROPERTY)) {
         properties.set(&name, &value);
     }
     properties.merge(
@@ -166,7 +186,7 @@ async fn produce(options: &Options) -> Result<(), Exception> {
     );
     properties.merge("acks", options.value("request-required-acks"), "-1");
     let mut reader_properties = ClientProperties::read(options.value("reader-config"))?.into_map();
-    reader_properties.extend(key_values(options.values("property")));
+    reader_properties.extend(key_values(values(READER_PROPERTY)));
     let format = LineFormat::new(&reader_properties)?;
 
     let batch_bytes = options

@@ -204,17 +204,13 @@ fn spelling(
     old: &'static str,
     new: &'static str,
 ) -> Result<&'static str, ExitCode> {
-    if !options.has(old) {
-        return Ok(new);
+    let name = options.either(old, new)?;
+    if name == old {
+        print_line(format_args!(
+            "Option --{old} is deprecated and will be removed in a future version. Use --{new} instead."
+        ));
     }
-    if options.has(new) {
-        let message = format!("Options --{old} and --{new} cannot be specified together.");
-        return Err(options.reject(&message));
-    }
-    print_line(format_args!(
-        "Option --{old} is deprecated and will be removed in a future version. Use --{new} instead."
-    ));
-    Ok(old)
+    Ok(name)
 }
 
 /// The options of the consumer, and the group id, in which all its sources must agree.

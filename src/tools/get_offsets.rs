@@ -40,7 +40,8 @@ pub(crate) const TOOL: Tool = Tool::with_options(
                 "time",
                 "String: time",
                 "latest (-1, the default), earliest (-2), max-timestamp (-3), earliest-local (-4), \
-                 latest-tiered (-5), or milliseconds since 1970 for the first later record.",
+                 latest-tiered (-5), earliest-pending-upload (-6), or milliseconds since 1970 for the \
+                 first later record.",
             ),
             OptionSpec::flag("exclude-internal-topics", "Ignore internal topics."),
         ],
@@ -131,11 +132,12 @@ fn parse_time(text: &str) -> Result<i64, Exception> {
         "max-timestamp" => Ok(-3),
         "earliest-local" => Ok(-4),
         "latest-tiered" => Ok(-5),
+        "earliest-pending-upload" => Ok(-6),
         _ => text.parse().map_err(|_| {
             Exception::illegal_argument(format!(
                 "Malformed time argument {text}. Please use -1 or latest / -2 or earliest / -3 or \
-                 max-timestamp / -4 or earliest-local / -5 or latest-tiered, or a specified long \
-                 format timestamp"
+                 max-timestamp / -4 or earliest-local / -5 or latest-tiered / -6 or \
+                 earliest-pending-upload, or a specified long format timestamp"
             ))
         }),
     }

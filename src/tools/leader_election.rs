@@ -12,7 +12,7 @@ use super::lists::{by_topic, duplicates, join};
 use super::names::topic_name;
 use super::options::{OptionSpec, Options, Syntax};
 use super::output::print_line;
-use super::session::{BOOTSTRAP_SERVER, Bootstrap, ClientProperties};
+use super::session::{BOOTSTRAP_SERVER, Bootstrap, COMMAND_CONFIG, ClientProperties};
 use super::tool::Tool;
 use crate::base::TopicPartition;
 use crate::protocol::error::ErrorCode;
@@ -24,10 +24,11 @@ pub(crate) const TOOL: Tool = Tool::with_options(
                   of elections supported are preferred replicas and unclean replicas.",
         options: &[
             BOOTSTRAP_SERVER,
+            COMMAND_CONFIG,
             OptionSpec::with_value(
                 "admin.config",
                 "String: properties file",
-                "A file with options of the client, such as request.timeout.ms.",
+                "The older name of --command-config.",
             ),
             OptionSpec::with_value(
                 "election-type",
@@ -60,7 +61,8 @@ async fn execute(options: &Options) -> Result<(), Exception> {
     let election = types.find(|(_, name)| name.eq_ignore_ascii_case(typed));
     let (code, name) = election.ok_or_else(|| Exception::unparsable("election-type", typed))?;
     let partitions = chosen_partitions(options)?;
-    let mut properties = ClientProperties::read(options.value("admin.config"))?;
+    let file = options.value("admin.config");
+    let mut properties = ClientProperties::read(file.or_else(|| options.value(COMMAND_CONFIG.name)))?;
     properties.merge("default.api.timeout.ms", None, "30000");
     properties.merge("request.timeout.ms", None, "15000");
     match elect(options, &properties, code, partitions).await {

@@ -9,6 +9,7 @@ use super::leaders::{Results, by_topic, call_leaders};
 use super::session;
 use crate::client::Cluster;
 pub(super) use crate::client::{EARLIEST, LATEST};
+use crate::protocol::newer::list_offsets as newer;
 
 /// The id that clients send in place of a replica's.
 const NO_REPLICA: BrokerId = BrokerId(-1);
@@ -20,7 +21,8 @@ pub(super) async fn list_offsets(
     partitions: &[Partition],
     timestamp: i64,
 ) -> Result<Results<i64>, Exception> {
-    let request = |partitions: &[Partition]| request(partitions, timestamp);
+    let request = |partitions: &[Partition]| newer::ListOffsetsRequest(request(partitions, timestamp));
+    let results = |response: newer::ListOffsetsResponse| results(response.0);
     call_leaders(cluster, partitions, None, request, results).await
 }
 

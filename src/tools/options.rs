@@ -288,6 +288,22 @@ impl Options {
         }
     }
 
+    /// Returns the name under which the command line has an option that Kafka 4.2 has renamed
+    /// (KIP-1147), and rejects both together. The names are in the order of Kafka's message.
+    pub(super) fn either(
+        &self,
+        first: &'static str,
+        second: &'static str,
+    ) -> Result<&'static str, ExitCode> {
+        match (self.has(first), self.has(second)) {
+            (true, true) => Err(self.reject(&format!(
+                "Options --{first} and --{second} cannot be specified together."
+            ))),
+            (true, false) => Ok(first),
+            (false, _) => Ok(second),
+        }
+    }
+
     /// Rejects the command line if an option was given together with one of `others`.
     pub(super) fn forbid(&self, name: &str, others: &[&str]) -> Result<(), ExitCode> {
         match others

@@ -226,24 +226,15 @@ pub(super) async fn alter(
     changes: &Changes,
 ) -> Result<(), Failure> {
     let existing = configs_of(cluster, kind, resource_type, name, false).await?;
-    let is_missing = |key: &&String| !existing.iter().any(|one| one.name.as_str() == *key);
-    let mut unknown: Vec<&str> = changes
-        .removed
-        .iter()
-        .filter(is_missing)
-        .map(String::as_str)
-        .collect();
+    // Since Kafka 4.3, deleting an option that is not set succeeds.
     if kind == EntityType::BrokerLoggers {
-        let set = changes.set.keys().filter(is_missing);
-        unknown.extend(set.map(String::as_str));
-    }
-    if !unknown.is_empty() {
-        let what = match kind == EntityType::BrokerLoggers {
-            true => "broker logger",
-            false => "config",
-        };
-        let unknown = unknown.join(",");
-        return Err(Failure::invalid(format!("Invalid {what}(s): {unknown}")));
+        let named = changes.removed.iter().chain(changes.set.keys());
+        let is_missing = |key: &&str| !existing.iter().any(|one| one.name.as_str() == *key);
+        let unknown: Vec<&str> = named.map(String::as_str).filter(is_missing).collect();
+        if !unknown.is_empty() {
+            let unknown = unknown.join(",");
+            return Err(Failure::invalid(format!("Invalid broker logger(s): {unknown}")));
+        }
     }
 
     let operation = |key: &str, operation, value: &str| {

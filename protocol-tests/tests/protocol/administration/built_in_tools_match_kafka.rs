@@ -14,7 +14,7 @@ use protocol_tests::built_in_tools::{
 use protocol_tests::group_steps::{self, groups, start_reader, topics_with_records};
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::recording::{Key, Recording};
-use protocol_tests::stock::{StockTools, calls, mask_after, step};
+use protocol_tests::stock::{StockTools, ToolCall, calls, mask_after, step};
 use protocol_tests::tool_steps::{
     config_steps, consume_steps, mask, offset_steps, produce, produce_steps, topic_steps, topics,
 };
@@ -23,6 +23,15 @@ use protocol_tests::transcript::Transcript;
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 
 const SOURCE: &str = include_str!("built_in_tools_match_kafka.rs");
+
+/// Leaves out the calls in which the tools follow Kafka 4.4. The tests in `newer` compare these.
+fn unchanged_since_4_1(mut steps: Vec<ToolCall>) -> Vec<ToolCall> {
+    let newer = ["--formatter-property", "--time -6", "--time bogus", "nothing.known"];
+    steps.retain(|step| !newer.iter().any(|it| step.to_string().contains(it)));
+    // The second deletion is that of an option that is not set.
+    steps.dedup_by(|a, b| a.to_string() == b.to_string() && a.to_string().contains("--delete-config"));
+    steps
+}
 
 #[test]
 fn topics_are_managed_as_with_kafka_topics() {
@@ -64,7 +73,7 @@ fn offsets_and_api_versions_are_listed_as_with_kafkas_tools() {
         topics("--create --topic dots.and_under --partitions 2"),
         produce("--topic c", "one\n"),
     ];
-    steps.extend(offset_steps());
+    steps.extend(unchanged_since_4_1(offset_steps()));
     let invalid_options = [
         "--topic-partitions a:b:c",
         "--topic-partitions a --topic b",
@@ -92,7 +101,7 @@ fn options_are_described_and_changed_as_with_kafka_configs() {
         topics("--create --topic ta --partitions 2"),
         topics("--create --topic tb"),
     ];
-    steps.extend(config_steps());
+    steps.extend(unchanged_since_4_1(config_steps()));
     steps.extend(calls("kafka-configs", MORE_CONFIG_CALLS));
     steps.push(step("kafka-configs --describe --topic ta"));
     assert_same_output_as_kafkas_tools(
@@ -354,7 +363,7 @@ fn formatted_directories_are_valid_for_both_brokers() {
 fn records_are_written_and_read_as_with_kafkas_console_tools() {
     skip_unless_barnabas!();
     let mut steps = produce_steps();
-    steps.extend(consume_steps());
+    steps.extend(unchanged_since_4_1(consume_steps()));
     let topic = topics("--create --topic lines");
     steps.push(topic);
     let records = MORE_PRODUCER_CALLS.iter();
