@@ -90,13 +90,13 @@ fn read_item(item: &Node, principal: &str, mistakes: &mut Mistakes) -> Option<Ve
     Some(acls.collect())
 }
 
-/// Kafka compares the host of an ACL with the text of an address, so other forms never match.
+/// Kafka compares the host of an ACL with the text of an address, so other spellings never match.
 fn parse_host(host: &str) -> Result<String, String> {
     match parse_address(host) {
         Some(address) => Ok(java_address(address)),
         None if host == WILDCARD => Ok(host.to_owned()),
         None if matches!(Network::of_host(host), Some(Ok(_))) => Ok(host.to_owned()),
-        None => Err(format!("host must be an IP address, a range in CIDR notation or '*', not '{host}'")),
+        None => Err(format!("host must be one IP address, a range in CIDR notation or '*', not '{host}'")),
     }
 }
 

@@ -115,7 +115,7 @@ mod tests {
 
     #[test]
     fn a_range_from_any_text_has_a_length_that_fits_its_family() {
-        let mut rng = TestRng::new(7);
+        let mut rng = TestRng(7);
         let pieces = ["1.", "255.", "9", "33", "/", "::", ":", "f", "[", "]", "%", "ü", "-"];
         for _ in 0..20_000 {
             let count = rng.next_below(9);
