@@ -2,3 +2,4 @@
 
 mod check_predicts_a_takeover;
 mod newer_api_versions_match_kafka;
+mod newer_options_match_kafka;
