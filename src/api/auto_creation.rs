@@ -98,7 +98,12 @@ pub(crate) async fn create_internal_topic(
     let image = node.metadata.borrow().image.clone();
     let is_single = is_single_broker(node, &image, &options.config);
     let request = CreateTopicsRequest::default()
-        .with_topics(vec![new_topic(&options.config, image.features.release(), is_single, name)])
+        .with_topics(vec![new_topic(
+            &options.config,
+            image.features.release(),
+            is_single,
+            name,
+        )])
         .with_timeout_ms(TIMEOUT_MS.into());
     let response = controller.call(&request, TIMEOUT).await.ok();
     let result = response.and_then(|mut it| it.topics.pop());
@@ -162,7 +167,12 @@ fn reduced_option(config: &BrokerConfig, is_single: bool, topic: &str) -> Option
 }
 
 /// Returns the partitions, replicas and options of a topic.
-fn new_topic(config: &BrokerConfig, release: Release, is_single: bool, name: &str) -> CreatableTopic {
+fn new_topic(
+    config: &BrokerConfig,
+    release: Release,
+    is_single: bool,
+    name: &str,
+) -> CreatableTopic {
     let is_reduced = reduced_option(config, is_single, name).is_some();
     let reduce_min_isr = |option: &str, min_isr: i32, factor: i16| {
         let has_one_replica = is_single && (is_reduced || factor == 1);
@@ -216,16 +226,20 @@ fn new_topic(config: &BrokerConfig, release: Release, is_single: bool, name: &st
         }
         _ => {
             // With -1 the default of the controller applies (KIP-1211).
-            let own_or_default = |option: &str, value: i32| {
-                match release < Release::V4_3 || config.given.contains_key(option) {
-                    true => value,
-                    false => -1,
-                }
+            let own_or_default = |option: &str, value: i32| match release < Release::V4_3
+                || config.given.contains_key(option)
+            {
+                true => value,
+                false => -1,
             };
             let partitions = own_or_default("num.partitions", config.num_partitions);
             let factor = config.default_replication_factor;
             let factor = own_or_default("default.replication.factor", factor);
-            (partitions, factor.try_into().unwrap_or(i16::MAX), Vec::new())
+            (
+                partitions,
+                factor.try_into().unwrap_or(i16::MAX),
+                Vec::new(),
+            )
         }
     };
     let configs = configs.into_iter();

@@ -27,7 +27,8 @@ impl ControllerState {
     ) -> ControllerResult<Vec<Result<(), Refusal>>> {
         let (mut records, mut results, mut added) = (Vec::new(), Vec::new(), HashSet::new());
         for acl in &request.acls {
-            let result = validate_acl(acl).and_then(|()| validate_host(&acl.host, &self.image.features));
+            let result =
+                validate_acl(acl).and_then(|()| validate_host(&acl.host, &self.image.features));
             if result.is_ok() && !self.image.acls.contains(acl) && added.insert(acl) {
                 if records.len() == MAX_RECORDS {
                     return Err(too_many_records());
@@ -134,7 +135,9 @@ fn validate_host(host: &str, features: &Features) -> Result<(), Refusal> {
             ErrorCode::UnsupportedVersion,
             "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.",
         )),
-        Some(Err(why)) => Err(invalid(format!("Invalid CIDR notation '{host:.1000}': {why}"))),
+        Some(Err(why)) => Err(invalid(format!(
+            "Invalid CIDR notation '{host:.1000}': {why}"
+        ))),
         None | Some(Ok(_)) => Ok(()),
     }
 }

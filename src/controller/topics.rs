@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::base::{LeaderEpoch, NodeId, PartitionEpoch, TopicId};
-use crate::machine::Now;
 use crate::config::release::Release;
+use crate::machine::Now;
 use crate::metadata::image::configs::{DynamicOptions, Resource};
 use crate::metadata::image::topics::{LeaderRecovery, Partition};
 use crate::metadata::names;

@@ -15,7 +15,9 @@ use crate::protocol::records::batch::{
 };
 use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::compress::{Codec, Compression};
-use crate::protocol::records::record::{BadRecord, RecordSummary, Records, validate_limited_records};
+use crate::protocol::records::record::{
+    BadRecord, RecordSummary, Records, validate_limited_records,
+};
 
 /// The maximum number of record errors in a Produce response.
 const RECORD_ERRORS_MAX: usize = 10_000;

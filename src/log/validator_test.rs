@@ -6,6 +6,7 @@ use super::*;
 use crate::api::errors::rejected_batch;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::records::control::ControlRecord;
+use crate::protocol::records::record::validate_records;
 
 const NOW: i64 = 1_800_000_000_000;
 static PARTITION: LazyLock<TopicPartition> = LazyLock::new(|| TopicPartition::new("t", 0));

@@ -233,7 +233,10 @@ fn describe_apis(response: &ApiVersionsResponse, release: Release) -> String {
     let mut apis: BTreeMap<i16, String> = unsupported.collect();
     for api in &response.api_keys {
         let (key, min, max) = (api.api_key, api.min_version, api.max_version);
-        let known = of_clients.clone().chain(of_controllers).find(|(known, ..)| *known == key);
+        let known = of_clients
+            .clone()
+            .chain(of_controllers)
+            .find(|(known, ..)| *known == key);
         let mut text = match known {
             Some((_, name, ..)) => format!("{name}({key}): {min}"),
             None => format!("UNKNOWN({key}): {min}"),
@@ -269,7 +272,10 @@ mod tests {
                 .with_max_version(max)
         };
         let apis = vec![api(0, 3, 99), api(1, 0, 3), api(2, 20, 21), api(999, 1, 1)];
-        let text = describe_apis(&ApiVersionsResponse::default().with_api_keys(apis), Release::V4_1);
+        let text = describe_apis(
+            &ApiVersionsResponse::default().with_api_keys(apis),
+            Release::V4_1,
+        );
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(
             lines[..5],

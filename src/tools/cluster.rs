@@ -22,8 +22,12 @@ const CONFIG: Argument = Argument::with_value(
     "FILE",
     "A file with options of the client, such as request.timeout.ms.",
 );
-const COMMAND_CONFIG: Argument =
-    Argument::with_value("--command-config", "", "FILE", "The newer name of --config.");
+const COMMAND_CONFIG: Argument = Argument::with_value(
+    "--command-config",
+    "",
+    "FILE",
+    "The newer name of --config.",
+);
 const ID: Argument = Argument::with_value("--id", "-i", "ID", "The id of the broker.")
     .number::<i32>()
     .required();

@@ -126,8 +126,8 @@ impl Reader {
         check(options)?;
         let pairs = options.either("consumer-property", "command-property")?;
         let file = options.either("consumer.config", COMMAND_CONFIG.name)?;
-        let mut properties = ClientProperties::read(options.value(file))
-            .map_err(|error| fail(&error))?;
+        let mut properties =
+            ClientProperties::read(options.value(file)).map_err(|error| fail(&error))?;
         for (name, value) in key_values(options.values(pairs)) {
             properties.set(&name, &value);
         }

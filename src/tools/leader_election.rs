@@ -62,7 +62,8 @@ async fn execute(options: &Options) -> Result<(), Exception> {
     let (code, name) = election.ok_or_else(|| Exception::unparsable("election-type", typed))?;
     let partitions = chosen_partitions(options)?;
     let file = options.value("admin.config");
-    let mut properties = ClientProperties::read(file.or_else(|| options.value(COMMAND_CONFIG.name)))?;
+    let mut properties =
+        ClientProperties::read(file.or_else(|| options.value(COMMAND_CONFIG.name)))?;
     properties.merge("default.api.timeout.ms", None, "30000");
     properties.merge("request.timeout.ms", None, "15000");
     match elect(options, &properties, code, partitions).await {

@@ -21,7 +21,8 @@ pub(super) async fn list_offsets(
     partitions: &[Partition],
     timestamp: i64,
 ) -> Result<Results<i64>, Exception> {
-    let request = |partitions: &[Partition]| newer::ListOffsetsRequest(request(partitions, timestamp));
+    let request =
+        |partitions: &[Partition]| newer::ListOffsetsRequest(request(partitions, timestamp));
     let results = |response: newer::ListOffsetsResponse| results(response.0);
     call_leaders(cluster, partitions, None, request, results).await
 }

@@ -7,7 +7,8 @@ use crate::declared::mistakes::Mistakes;
 use crate::declared::yaml::{Entry, Node};
 use crate::metadata::names;
 use crate::security::acl::{
-    Acl, Network, CLUSTER_NAME, OperationCode, PatternType, Permission, Resource, WILDCARD, java_address,
+    Acl, CLUSTER_NAME, Network, OperationCode, PatternType, Permission, Resource, WILDCARD,
+    java_address,
 };
 use crate::security::quota::limits::parse_address;
 
@@ -96,7 +97,9 @@ fn parse_host(host: &str) -> Result<String, String> {
         Some(address) => Ok(java_address(address)),
         None if host == WILDCARD => Ok(host.to_owned()),
         None if matches!(Network::of_host(host), Some(Ok(_))) => Ok(host.to_owned()),
-        None => Err(format!("host must be one IP address, a range in CIDR notation or '*', not '{host}'")),
+        None => Err(format!(
+            "host must be one IP address, a range in CIDR notation or '*', not '{host}'"
+        )),
     }
 }
 

@@ -10,7 +10,9 @@
 use crate::protocol::records::batch::{Batch, BatchHeader, HEADER_LEN, LOG_OVERHEAD};
 use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::compress::Codec;
-use crate::protocol::records::record::{BadRecord, RECORD_BYTES_MAX, Record, Records, validate_limited_records};
+use crate::protocol::records::record::{
+    BadRecord, RECORD_BYTES_MAX, Record, Records, validate_limited_records,
+};
 
 /// The maximum size of the decompressed records of a batch, which is also Kafka's limit.
 pub(crate) const INFLATED_BYTES_MAX: u64 = i32::MAX as u64;

@@ -120,6 +120,10 @@ impl QuorumView {
 fn check_response(code: i16, message: Option<StrBytes>) -> Result<(), Obstacle> {
     ErrorCode::check(code).map_err(|code| {
         let message = message.unwrap_or_default();
-        Obstacle::Refused(format!("the leader responds {}: {}", code.name(), message.as_str()))
+        Obstacle::Refused(format!(
+            "the leader responds {}: {}",
+            code.name(),
+            message.as_str()
+        ))
     })
 }

@@ -221,7 +221,9 @@ impl AclIndex {
         let shapes = self.network_shapes.keys();
         let shapes = shapes.filter(move |(is_v6, _)| *is_v6 == address.is_ipv6());
         let ranges = shapes.map(move |(_, len)| Host::Range(Network::around(address, *len)));
-        [Host::Address(address), Host::Text(WILDCARD)].into_iter().chain(ranges)
+        [Host::Address(address), Host::Text(WILDCARD)]
+            .into_iter()
+            .chain(ranges)
     }
 
     /// The prefixes of a name that are as long as that of some ACL.
@@ -272,7 +274,8 @@ impl AclIndex {
     /// The number of keys in all maps.
     #[cfg(test)]
     pub(super) fn key_count(&self) -> usize {
-        let of_patterns = self.patterns.len() + self.prefix_lengths.len() + self.network_shapes.len();
+        let of_patterns =
+            self.patterns.len() + self.prefix_lengths.len() + self.network_shapes.len();
         self.by_id.len() + self.by_scope.len() + self.topic_writers.len() + of_patterns
     }
 }

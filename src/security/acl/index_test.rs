@@ -27,7 +27,19 @@ const NAMES: [&str; 11] = [
 /// The names `a` and `ab` with the resources `ba` and `a` have the same concatenation.
 const PRINCIPALS: [&str; 5] = ["User:a", "User:ab", "User:*", "Group:a", "User:a:b"];
 const HOSTS: [&str; 13] = [
-    "*", "*", "*", "*", "10.0.0.1", "0:0:0:0:0:0:0:1", "::1", "", "10.0.0.9/8", "10.0.0.2/31", "11.0.0.0/8", "::/0", "10.0.0.1/33",
+    "*",
+    "*",
+    "*",
+    "*",
+    "10.0.0.1",
+    "0:0:0:0:0:0:0:1",
+    "::1",
+    "",
+    "10.0.0.9/8",
+    "10.0.0.2/31",
+    "11.0.0.0/8",
+    "::/0",
+    "10.0.0.1/33",
 ];
 /// The ranges among the hosts, each with an address in it.
 const IN_RANGE: [(&str, &str); 4] = [
@@ -96,7 +108,9 @@ fn is_allow(acl: &Acl) -> bool {
 
 fn is_about(acl: &Acl, who: Requester<'_>) -> bool {
     (acl.principal == who.principal.to_string() || acl.principal == "User:*")
-        && (acl.host == java_address(who.host) || acl.host == "*" || IN_RANGE.contains(&(&acl.host, &who.host.to_string())))
+        && (acl.host == java_address(who.host)
+            || acl.host == "*"
+            || IN_RANGE.contains(&(acl.host.as_str(), who.host.to_string().as_str())))
 }
 
 fn names(acl: &Acl, operation: Operation) -> bool {

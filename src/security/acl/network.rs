@@ -66,7 +66,9 @@ fn parse_v6(host: &str, address: &str, len: &str) -> Result<Network, String> {
     let len: i32 = (len.parse()).map_err(|_| unparsable(host, " - invalid prefix length"))?;
     let len = u8::try_from(len).ok().filter(|len| *len <= 128);
     let len = len.ok_or_else(|| unparsable(host, " - prefix length must be between 0 and 128"))?;
-    let bare = address.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+    let bare = address
+        .strip_prefix('[')
+        .and_then(|it| it.strip_suffix(']'));
     let bare = bare.unwrap_or(address);
     // Clients are matched without their zone.
     let bare = bare.split_once('%').map_or(bare, |(bare, _)| bare);
@@ -116,7 +118,9 @@ mod tests {
     #[test]
     fn a_range_from_any_text_has_a_length_that_fits_its_family() {
         let mut rng = TestRng(7);
-        let pieces = ["1.", "255.", "9", "33", "/", "::", ":", "f", "[", "]", "%", "ü", "-"];
+        let pieces = [
+            "1.", "255.", "9", "33", "/", "::", ":", "f", "[", "]", "%", "ü", "-",
+        ];
         for _ in 0..20_000 {
             let count = rng.next_below(9);
             let host = String::from_iter((0..count).map(|_| pieces[rng.next_below(pieces.len())]));

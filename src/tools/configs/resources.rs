@@ -233,7 +233,9 @@ pub(super) async fn alter(
         let unknown: Vec<&str> = named.map(String::as_str).filter(is_missing).collect();
         if !unknown.is_empty() {
             let unknown = unknown.join(",");
-            return Err(Failure::invalid(format!("Invalid broker logger(s): {unknown}")));
+            return Err(Failure::invalid(format!(
+                "Invalid broker logger(s): {unknown}"
+            )));
         }
     }
 

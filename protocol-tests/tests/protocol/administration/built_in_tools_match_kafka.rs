@@ -26,10 +26,17 @@ const SOURCE: &str = include_str!("built_in_tools_match_kafka.rs");
 
 /// Leaves out the calls in which the tools follow Kafka 4.4. The tests in `newer` compare these.
 fn unchanged_since_4_1(mut steps: Vec<ToolCall>) -> Vec<ToolCall> {
-    let newer = ["--formatter-property", "--time -6", "--time bogus", "nothing.known"];
+    let newer = [
+        "--formatter-property",
+        "--time -6",
+        "--time bogus",
+        "nothing.known",
+    ];
     steps.retain(|step| !newer.iter().any(|it| step.to_string().contains(it)));
     // The second deletion is that of an option that is not set.
-    steps.dedup_by(|a, b| a.to_string() == b.to_string() && a.to_string().contains("--delete-config"));
+    steps.dedup_by(|a, b| {
+        a.to_string() == b.to_string() && a.to_string().contains("--delete-config")
+    });
     steps
 }
 

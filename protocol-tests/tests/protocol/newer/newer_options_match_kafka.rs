@@ -61,7 +61,9 @@ const CHANGES: &[((i8, &str), &str)] = &[
 fn raise_level(broker: &Broker) {
     if broker.kind() == BrokerKind::Barnabas {
         let upgrade = calls("kafka-features", &["upgrade --feature metadata.version=33"]);
-        run_built_in_steps(broker, &upgrade).remove(0).expect_success();
+        run_built_in_steps(broker, &upgrade)
+            .remove(0)
+            .expect_success();
     }
 }
 
@@ -75,7 +77,9 @@ fn newer_options_and_ranges_have_the_effects_of_kafka() {
         raise_level(&broker);
         let (client, mut transcript) = (&mut Connection::open(&broker), Transcript::default());
         create_topic(client, "t", &[("max.decompressed.message.bytes", "100")]);
-        wait_until("the topic has a leader", || client.try_produce("t", b"") == 0);
+        wait_until("the topic has a leader", || {
+            client.try_produce("t", b"") == 0
+        });
         change_options(client, &mut transcript);
         write_records(client, &mut transcript);
         use_ranges(client, &mut transcript);
@@ -95,7 +99,10 @@ fn change_options(client: &mut Connection, transcript: &mut Transcript) {
             .with_configs(vec![config]);
         let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
         let result = client.call(1, &request).responses.remove(0);
-        transcript.push(*change, format!("{} {:?}", result.error_code, result.error_message));
+        transcript.push(
+            *change,
+            format!("{} {:?}", result.error_code, result.error_message),
+        );
     }
     wait_until("the last change is described", || {
         describe(client, TOPIC).contains("remote.copy.lag.ms Some(\"5\")")
@@ -111,7 +118,10 @@ fn change_options(client: &mut Connection, transcript: &mut Transcript) {
         .with_topics(vec![topic])
         .with_timeout_ms(60_000);
     let result = client.call(3, &request).results.remove(0);
-    transcript.push("many partitions", format!("{} {:?}", result.error_code, result.error_message));
+    transcript.push(
+        "many partitions",
+        format!("{} {:?}", result.error_code, result.error_message),
+    );
 }
 
 /// Describes a resource. Of a broker, only new and changed options count, and of those with
@@ -193,7 +203,10 @@ fn use_ranges(client: &mut Connection, transcript: &mut Transcript) {
         count += usize::from(code == 0);
         wait_until("the ACL is applied", || acls::count(client) == Ok(count));
         let written = client.try_produce("t", b"");
-        transcript.push(format!("{rule} from {host}"), format!("{code} {message}; a write: {written}"));
+        transcript.push(
+            format!("{rule} from {host}"),
+            format!("{code} {message}; a write: {written}"),
+        );
     }
 }
 
@@ -201,7 +214,10 @@ fn create_acl(client: &mut Connection, rule: &str, host: &str) -> (i16, String) 
     let creation = acl(rule).with_host(str_bytes(host));
     let request = CreateAclsRequest::default().with_creations(vec![creation]);
     let result = client.call(3, &request).results.remove(0);
-    (result.error_code, result.error_message.unwrap_or_default().to_string())
+    (
+        result.error_code,
+        result.error_message.unwrap_or_default().to_string(),
+    )
 }
 
 #[test]
@@ -220,12 +236,26 @@ fn newer_calls() -> Vec<ToolCall> {
     let mut steps = vec![
         topics("--create --topic c --config max.decompressed.message.bytes=1000"),
         step("@partitions c 1"),
-        step_with_input(&format!("{producer} {keyed} --command-property acks=1 --command-config /dev/null"), "k:v\n"),
-        step("kafka-console-consumer --bootstrap-server {bootstrap} --topic c --partition 0 --offset 0 --max-messages 1 --formatter-property print.key=true --command-property fetch.max.bytes=1 --command-config /dev/null"),
-        step("kafka-cluster list-endpoints --bootstrap-server {bootstrap} --command-config /dev/null"),
-        step("kafka-leader-election --bootstrap-server {bootstrap} --command-config /dev/null --election-type preferred --topic c --partition 0"),
+        step_with_input(
+            &format!("{producer} {keyed} --command-property acks=1 --command-config /dev/null"),
+            "k:v\n",
+        ),
+        step(
+            "kafka-console-consumer --bootstrap-server {bootstrap} --topic c --partition 0 --offset 0 --max-messages 1 --formatter-property print.key=true --command-property fetch.max.bytes=1 --command-config /dev/null",
+        ),
+        step(
+            "kafka-cluster list-endpoints --bootstrap-server {bootstrap} --command-config /dev/null",
+        ),
+        step(
+            "kafka-leader-election --bootstrap-server {bootstrap} --command-config /dev/null --election-type preferred --topic c --partition 0",
+        ),
     ];
-    let times = ["--topic c", "--topic c --time earliest-pending-upload", "--topic c --time -6", "--time bogus"];
+    let times = [
+        "--topic c",
+        "--topic c --time earliest-pending-upload",
+        "--topic c --time -6",
+        "--time bogus",
+    ];
     steps.extend(calls("kafka-get-offsets", &times));
     let deletions = [
         "--topic c --alter --delete-config retention.ms",
@@ -250,9 +280,12 @@ fn the_tools_of_kafka_4_4_print_the_same_as_with_kafka() {
             "kafka-reassign-partitions --list",
             "kafka-client-metrics --list",
         ];
-        let others = others.map(|line| step(&line.replacen(' ', " --bootstrap-server {bootstrap} ", 1)));
+        let others =
+            others.map(|line| step(&line.replacen(' ', " --bootstrap-server {bootstrap} ", 1)));
         let steps = [newer_calls(), others.to_vec()].concat();
-        session.run(broker, &steps, |broker, text| sort_lines(&mask(broker, text)));
+        session.run(broker, &steps, |broker, text| {
+            sort_lines(&mask(broker, text))
+        });
     });
 }
 
@@ -265,8 +298,16 @@ fn built_in_tools_take_the_newer_spellings_as_kafkas_tools() {
     steps.extend(calls("kafka-console-producer", &[both]));
     let both = "--topic c --command-property a=b --consumer-property a=b";
     steps.extend(calls("kafka-console-consumer", &[both]));
-    steps.push(step("kafka-cluster api-versions --bootstrap-server {bootstrap}"));
-    assert_same_output_as_kafkas_tools("built_in_newer_spellings", SOURCE, Broker::start, &steps, mask);
+    steps.push(step(
+        "kafka-cluster api-versions --bootstrap-server {bootstrap}",
+    ));
+    assert_same_output_as_kafkas_tools(
+        "built_in_newer_spellings",
+        SOURCE,
+        Broker::start,
+        &steps,
+        mask,
+    );
 }
 
 #[test]
@@ -285,7 +326,9 @@ fn controllers_join_the_voters_by_themselves_also_with_a_new_disk() {
     cluster.wait_until_voters_have_the_log();
     let directory_of_third = |cluster: &Cluster| {
         let mut voters = cluster.quorum().current_voters.into_iter();
-        voters.find(|it| it.replica_id.0 == 3).map(|it| it.replica_directory_id)
+        voters
+            .find(|it| it.replica_id.0 == 3)
+            .map(|it| it.replica_directory_id)
     };
     let former = directory_of_third(&cluster);
     cluster.kill(3);
