@@ -44,10 +44,7 @@ pub(super) fn check_content(
     let log = shared.log.lock();
     let mut positions = request.log_positions().into_iter();
     if let Some(position) = positions.find(|position| !position.is_consistent_with(&log)) {
-        return Err(RejectedRequest::Offsets {
-            index: position.index,
-            theirs: position.end_offset,
-        });
+        return Err(RejectedRequest::Offsets(position.end_offset));
     }
     Ok(())
 }

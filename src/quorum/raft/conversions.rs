@@ -51,18 +51,6 @@ impl EntryPosition {
         let index = u64::try_from(self.index).ok()?;
         Some(log_id(self.epoch, index))
     }
-
-    /// Returns `false` if this log contains the same batch with another end offset.
-    pub(crate) fn is_consistent_with(&self, log: &MetadataLog) -> bool {
-        let Some(id) = self.entry_id() else {
-            return true;
-        };
-        let batch = log.position_of(id.index);
-        let epoch = batch.map_or_else(|| log.log_start().epoch, |batch| batch.epoch);
-        let is_same_batch = epoch == self.epoch;
-        let ours = log.end_offset_of(id.index).unwrap_or(self.end_offset);
-        !is_same_batch || self.end_offset < 0 || ours == self.end_offset
-    }
 }
 
 impl AppendBatchesResponse {

@@ -243,14 +243,7 @@ impl LogCopy for RaftCopy {
         batches: &[Batch<'_>],
     ) -> Result<(), FetchInterruption> {
         let (log, before) = (self.leader_log(source)?, self.last_committed());
-        if log.index != before.index + 1 {
-            return Err(FetchInterruption::Unusable(
-                "the two logs number their batches differently; to copy the log again, move \
-                 __cluster_metadata-0 out of the data directory of this controller"
-                    .to_owned(),
-            ));
-        }
-        let numbered = batches.iter().zip(log.index..);
+        let numbered = batches.iter().zip(before.index + 1..);
         let last = numbered.last().map(|(batch, index)| EntryPosition {
             index,
             epoch: batch.header.partition_leader_epoch,

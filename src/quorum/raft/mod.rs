@@ -7,6 +7,7 @@
 //! - `runtime`: openraft's async runtime
 //! - `journal`: proposes the appends of the controller
 //! - `admission`: checks the requests of other voters
+//! - `numbering`: finds their batches in this log
 //! - `voter_requests`: executes them
 //! - `fetching`: gets the log without appends of a leader
 //! - `elections`: performs the actions of `election/`
@@ -21,6 +22,7 @@ pub(super) mod entry;
 mod errors;
 mod fetching;
 pub(super) mod journal;
+mod numbering;
 mod runtime;
 mod state_machine;
 pub(super) mod store;

@@ -13,18 +13,19 @@ use tracing::{info, warn};
 
 use super::admission;
 use super::elections::Elections;
-use super::entry::{Entry, EntryContent, RaftTypes, log_id};
+use super::entry::{Entry, EntryContent, EntryId, RaftTypes, log_id};
 use super::errors::consensus_fault;
+use super::numbering::{self, BatchPlace};
 use super::state_machine::raft_snapshot;
 use crate::base::NodeId;
-use crate::protocol::records::batch::Batches;
+use crate::protocol::records::batch::{Batch, Batches};
 use crate::quorum::election::action::ResignationCause;
 use crate::quorum::fault::{Fault, IoContext};
 use crate::quorum::rpc::fragments::{Reassembled, Reassembly};
 use crate::quorum::rpc::peers::Peers;
 use crate::quorum::rpc::rejection::{RejectedRequest, RejectionLog};
 use crate::quorum::rpc::wire::{
-    self, AppendBatchesRequest, AppendBatchesResponse, FragmentRequest, FragmentResponse,
+    self, AppendBatchesRequest, AppendBatchesResponse, EntryPosition, FragmentRequest, FragmentResponse,
     GrantVoteRequest, GrantVoteResponse, InstallSnapshotRequest, PreVoteRequest, RequestHeader,
     VoteState, VoterRequest,
 };
@@ -240,12 +241,7 @@ impl VoterRequests<'_> {
         &self,
         request: &AppendBatchesRequest,
     ) -> Result<AppendEntriesResponse<i32>, RejectedRequest> {
-        let append = AppendEntriesRequest::<RaftTypes> {
-            vote: request.vote.to_raft_vote(),
-            prev_log_id: request.before.entry_id(),
-            entries: self.checked_entries(request)?,
-            leader_commit: request.committed.entry_id(),
-        };
+        let append = self.checked_append(request)?;
         let last = append.entries.last().map(|entry| entry.id);
         let last = last.or(append.prev_log_id);
         let response = self.raft.append_entries(append).await;
@@ -266,13 +262,11 @@ impl VoterRequests<'_> {
         let last_index = request.before.index.max(-1) + i64::try_from(batches).unwrap_or(0);
         // A new leader learns what its predecessors have committed only with its own first commit.
         let committed = &request.committed;
-        let id = committed.entry_id();
-        if let Some(id) = id.filter(|_| committed.epoch == request.vote.epoch)
-            && last_index >= committed.index
-        {
+        if (0..=last_index).contains(&committed.index) && committed.epoch == request.vote.epoch {
             self.shared.voter_state.lock().caught_up()?;
-            let end = self.shared.log.lock().end_offset_of(id.index);
-            self.shared.record_leader_commit(end.unwrap_or(i64::MAX));
+            if committed.end_offset >= 0 {
+                self.shared.record_leader_commit(committed.end_offset);
+            }
         }
         Ok(())
     }
@@ -290,44 +284,88 @@ impl VoterRequests<'_> {
         }
     }
 
-    fn checked_entries(
+    /// Checks the batches of a request, and gives them the Raft indexes of this log.
+    fn checked_append(
         &self,
         request: &AppendBatchesRequest,
-    ) -> Result<Vec<Entry>, RejectedRequest> {
-        let before = &request.before;
-        let (first, offset) = before
-            .entry_id()
-            .map_or((0, 0), |id| (id.index + 1, before.end_offset));
-        let batches = check_batches(
-            &request.batches,
-            offset,
-            before.epoch.max(0)..=request.vote.epoch,
-        );
-        let (batches, rest) = batches.map_err(RejectedRequest::Invalid)?;
+    ) -> Result<AppendEntriesRequest<RaftTypes>, RejectedRequest> {
+        let epochs = request.before.epoch.max(0)..=request.vote.epoch;
+        let batches = check_batches(&request.batches, request.before.end(), epochs);
+        let (mut batches, rest) = batches.map_err(RejectedRequest::Invalid)?;
         if !rest.is_empty() {
             return Err(RejectedRequest::Invalid("the last batch is incomplete"));
         }
-        if let Some(id) = before.entry_id() {
-            let theirs = EpochAndOffset {
-                epoch: before.epoch,
-                offset,
-            };
-            let checksum = request.before_checksum.try_into().ok();
-            self.check_batch(&request.vote, id.index, theirs, checksum)?;
-        }
-        let entries = (first..).zip(batches).map(|(index, batch)| {
+        let place = self.place_of_first_batch(request, &mut batches)?;
+        let mut append = AppendEntriesRequest {
+            vote: request.vote.to_raft_vote(),
+            prev_log_id: place.id(),
+            entries: Vec::new(),
+            leader_commit: None,
+        };
+        let BatchPlace::Found(before) = place else {
+            return Ok(append);
+        };
+        let committed = request.committed.end();
+        let own = numbering::last_before(committed, &self.shared.log.lock());
+        // Beyond the batch that both logs have, this log may differ from that of the leader.
+        let index = |id: &Option<EntryId>| id.map(|id| id.index);
+        append.leader_commit = std::cmp::min_by_key(own, before, index);
+        for (index, batch) in (before.map_or(0, |id| id.index + 1)..).zip(batches) {
             let theirs = EpochAndOffset {
                 epoch: batch.header.partition_leader_epoch,
                 offset: batch.header.next_offset(),
             };
             self.check_batch(&request.vote, index, theirs, Some(batch.header.crc))?;
+            let id = log_id(theirs.epoch, index);
+            if theirs.offset <= committed {
+                append.leader_commit = Some(id);
+            }
             let bytes = request.batches.slice_ref(batch.bytes());
-            Ok(Entry {
-                id: log_id(theirs.epoch, index),
-                content: EntryContent::Stored(bytes, control::membership_in(&batch)),
-            })
-        });
-        entries.collect()
+            let content = EntryContent::Stored(bytes, control::membership_in(&batch));
+            append.entries.push(Entry { id, content });
+        }
+        Ok(append)
+    }
+
+    /// Removes the batches before the log start, and returns the place after which the others begin.
+    fn place_of_first_batch(
+        &self,
+        request: &AppendBatchesRequest,
+        batches: &mut Vec<Batch<'_>>,
+    ) -> Result<BatchPlace, RejectedRequest> {
+        let checksum = request.before_checksum.try_into().ok();
+        let place = self.checked_place(&request.vote, &request.before, checksum)?;
+        if place != BatchPlace::Purged {
+            return Ok(place);
+        }
+        let log = self.shared.log.lock();
+        let start = log.log_start().offset;
+        batches.retain(|batch| batch.header.next_offset() > start);
+        match batches.first().map(|batch| batch.header.base_offset) {
+            None => Ok(place),
+            Some(first) if first == start => {
+                Ok(BatchPlace::Found(numbering::last_before(start, &log)))
+            }
+            Some(_) => Err(RejectedRequest::Diverged),
+        }
+    }
+
+    /// Finds a batch of the leader in this log, and compares it with the one at that place.
+    fn checked_place(
+        &self,
+        leader: &VoteState,
+        position: &EntryPosition,
+        checksum: Option<u32>,
+    ) -> Result<BatchPlace, RejectedRequest> {
+        let place = BatchPlace::of(position, &self.shared.log.lock());
+        if let Some(id) = place.id() {
+            let theirs = EpochAndOffset {
+                epoch: position.epoch,
+                offset: position.end(),
+            };
+            self.check_batch(leader, id.index, theirs, checksum)?;
+        }
+        Ok(place)
     }
 
     /// Compares a batch of the leader with the one at the same Raft index in this log. Within one
@@ -343,7 +381,7 @@ impl VoterRequests<'_> {
             return Ok(());
         };
         let contradicts = if own.epoch == theirs.epoch {
-            (theirs.offset >= 0 && own.last_offset + 1 != theirs.offset)
+            own.last_offset + 1 != theirs.offset
                 || checksum.is_some_and(|checksum| checksum != own.checksum)
         } else {
             let committed = self.shared.voter_state.lock().committed_offset();
@@ -359,7 +397,8 @@ impl VoterRequests<'_> {
 
     async fn vote(&self, request: &GrantVoteRequest) -> Result<Bytes, RejectedRequest> {
         self.check_candidate(request)?;
-        let vote = VoteRequest::new(request.vote.to_raft_vote(), request.last.entry_id());
+        let last = BatchPlace::of(&request.last, &self.shared.log.lock()).id();
+        let vote = VoteRequest::new(request.vote.to_raft_vote(), last);
         let response = self.raft.vote(vote).await.map_err(consensus_fault)?;
         if response.vote_granted {
             self.elections.vote_granted();
@@ -443,19 +482,28 @@ impl VoterRequests<'_> {
         &self,
         request: &InstallSnapshotRequest,
     ) -> Result<VoteState, RejectedRequest> {
-        // A snapshot that openraft refuses must not remain beside a log that ends before it.
-        let own_vote = self.raft.with_raft_state(|state| *state.vote_ref()).await;
-        let own_vote = VoteState::from(&own_vote.map_err(consensus_fault)?);
-        if request.vote.epoch < own_vote.epoch {
-            return Ok(own_vote);
+        // A snapshot that openraft refuses must not remain beside a log that ends before it. After
+        // this heartbeat, only the sender changes the log.
+        let heartbeat = AppendBatchesRequest {
+            vote: request.vote.clone(),
+            ..AppendBatchesRequest::default()
+        };
+        if let AppendEntriesResponse::HigherVote(own) = self.append_entries(&heartbeat).await? {
+            return Ok(VoteState::from(&own));
         }
         let last = &request.last;
-        let end = EpochAndOffset {
-            epoch: last.epoch,
-            offset: last.end_offset,
+        let index = match self.checked_place(&request.vote, last, None)? {
+            BatchPlace::Purged | BatchPlace::Found(None) => return Ok(request.vote.clone()),
+            BatchPlace::Found(Some(id)) => id.index,
+            BatchPlace::Missing(_) => {
+                let committed = self.raft.with_raft_state(|state| state.committed).await;
+                let committed = committed.map_err(consensus_fault)?;
+                numbering::index_of_snapshot(last, committed, &self.shared.log.lock())
+            }
         };
-        self.check_batch(&request.vote, last.index.cast_unsigned(), end, None)?;
-        let snapshot = save_received_snapshot(self.shared, request)?;
+        let mut numbered = request.clone();
+        numbered.last.index = index.cast_signed();
+        let snapshot = save_received_snapshot(self.shared, &numbered)?;
         info!(
             end_offset = last.end_offset,
             "loading a metadata snapshot from the leader"

@@ -56,9 +56,8 @@ pub(crate) enum RejectedRequest {
     Diverged,
     #[error("the quorum was rebuilt, and the rebuilt metadata log replaces that of the sender")]
     Rebuilt,
-    /// The sender's Raft index for a batch belongs to another offset in this log.
-    #[error("the logs differ: batch {index} of the sender ends at offset {theirs}; {WAY_OUT}")]
-    Offsets { index: i64, theirs: i64 },
+    #[error("the logs differ: only a batch of the sender ends at offset {0}; {WAY_OUT}")]
+    Offsets(i64),
     #[error("the request is invalid: {0}")]
     Invalid(&'static str),
     #[error(transparent)]

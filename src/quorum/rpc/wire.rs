@@ -1,8 +1,7 @@
 //! Requests and responses between voters, in a format specific to Barnabas.
 //!
-//! Each log id is sent together with the end offset of its batch. Two voters give the same batch
-//! the same Raft index only if their logs have matching start positions. If they differ, the end
-//! offsets differ as well, and the request is rejected before openraft can confuse two entries.
+//! Each log id is sent together with the end offset of its batch. The receiver finds the batch by its
+//! epoch and that offset, since its own Raft index may differ (`raft/numbering.rs`).
 //!
 //! Earlier releases neither send nor read the tagged fields, and know no fragments.
 

@@ -89,8 +89,8 @@ pub(crate) fn open(settings: &Settings, disk: Disk) -> Result<OpenedLog, Fault> 
     })
 }
 
-/// Moves the log of a broker that has become a controller into a directory within a new `dir`. It
-/// lacks the Raft indexes of the voters, but may be the last copy for a rebuild.
+/// Moves the log of a broker that has become a controller into a directory within a new `dir`. A
+/// controller may not vote with it, but it may be the last copy for a rebuild.
 fn set_copy_of_broker_aside(disk: Disk, settings: &Settings, dir: &Path) -> Result<(), Fault> {
     // After a crash, a broker takes this name for that of a deleted partition.
     let moving = with_suffix(dir, &format!(".{:032x}-delete", 0));
@@ -206,13 +206,22 @@ fn choose_log_start(
     let log_start = match saved.current.filter(is_in_log) {
         Some(current) => current,
         None if first == 0 => LogStart::ZERO,
-        None => {
-            let before = newest.filter(|id| id.end_offset == first);
-            let epoch = before.map(|id| id.epoch).or_else(|| log.first_epoch());
-            LogStart::with_offset_as_index(first, epoch.unwrap_or(0))
-        }
+        None => log_start_after_deleted_segments(log, first, newest),
     };
     (log_start, false)
+}
+
+/// Returns the start of a log whose segments before `first` Apache Kafka has deleted. Other voters
+/// compare the epoch before the log start, which only a snapshot has.
+fn log_start_after_deleted_segments(
+    log: &MetadataLog,
+    first: i64,
+    newest: Option<SnapshotId>,
+) -> LogStart {
+    let is_in_log = |start: &LogStart| start.offset == first || log.has_batch_ending_at(start);
+    let after_snapshot = newest.map(log_start_after_snapshot).filter(is_in_log);
+    let first_epoch = log.first_epoch().unwrap_or(0);
+    after_snapshot.unwrap_or_else(|| LogStart::with_offset_as_index(first, first_epoch))
 }
 
 /// Returns the log start after a snapshot. A snapshot with end offset 0, written by `kafka-storage

@@ -47,7 +47,7 @@ impl VoterFile {
         disk.exists(&dir.join(VOTER_FILE))
     }
 
-    /// Removes the state of a former controller, whose log no longer has the Raft indexes of the quorum.
+    /// Removes the state of a former controller, which goes on as a broker.
     pub(crate) fn remove(disk: Disk, dir: &Path) -> Result<(), Fault> {
         if !Self::exists(disk, dir) {
             return Ok(());
