@@ -132,7 +132,7 @@ impl QuorumView {
         };
         self.wait_briefly(has_whole_log).await;
         let elections = &running.elections;
-        elections.resign_soon(led.epoch, successor, ResignationCause::Removal);
+        elections.resign_soon(led.epoch, ResignationCause::Removal);
         let leadership = self.leadership();
         self.wait_briefly(|| leadership.borrow().epoch.0 > led.epoch)
             .await;

@@ -23,10 +23,9 @@ pub(crate) enum ElectionAction {
     /// Records that the log has every committed record, as that of an elected leader has.
     MarkCaughtUp,
     SendHeartbeats,
-    /// Ends the leadership of `epoch` by a vote for another voter.
+    /// Ends the leadership of `epoch` by entering the next one.
     Resign {
         epoch: i32,
-        vote_for: NodeId,
         cause: ResignationCause,
     },
     /// Checks that this node can connect to its leader, and reports the result with `probe_ended`.

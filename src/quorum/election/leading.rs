@@ -40,10 +40,9 @@ impl LeaderTimers {
             return None;
         }
         self.heartbeat_due = now + self.fetch_timeout / HEARTBEATS_PER_TIMEOUT;
-        Some(match self.cause_to_resign(others, now).zip(others.last()) {
-            Some((cause, other)) => ElectionAction::Resign {
+        Some(match self.cause_to_resign(others, now) {
+            Some(cause) => ElectionAction::Resign {
                 epoch: self.epoch,
-                vote_for: other.id,
                 cause,
             },
             None => ElectionAction::SendHeartbeats,

@@ -115,16 +115,14 @@ impl VoterRole {
         self.has_contact_changed = true;
     }
 
-    /// Ends the leadership of this voter by a vote after `epoch`, unless it leads in a later one.
+    /// Ends the leadership of this voter by entering the epoch after `epoch`, unless it leads in a later one.
     pub(crate) fn order_resignation(
         &mut self,
         epoch: i32,
-        vote_for: NodeId,
         cause: ResignationCause,
     ) {
         self.ordered_resignation = Some(ElectionAction::Resign {
             epoch,
-            vote_for,
             cause,
         });
     }

@@ -233,10 +233,9 @@ fn empty(granted: bool, was_formatted: bool) -> PreVoteAnswer {
     })
 }
 
-fn resigns(vote_for: i32, cause: ResignationCause) -> ElectionAction {
+fn resigns(cause: ResignationCause) -> ElectionAction {
     Resign {
         epoch: EPOCH,
-        vote_for: NodeId(vote_for),
         cause,
     }
 }
@@ -547,7 +546,7 @@ fn a_leader_resigns_when_no_majority_responds() {
         let mut leader = Story::new(1, voters, false).leads();
         leader.sends_heartbeats(20, needed);
         leader.sends_heartbeats(5, needed - 1);
-        let resignation = resigns(voters, ResignationCause::NoMajorityResponds);
+        let resignation = resigns(ResignationCause::NoMajorityResponds);
         assert_eq!(leader.wakes(), (500, vec![resignation]));
         assert_eq!(leader.asks(), 10);
     }
@@ -571,7 +570,7 @@ fn a_leader_to_which_a_majority_cannot_connect_resigns_and_lets_the_others_go_fi
     leader.sends_heartbeats(20, 2);
     leader.facts.others[1].cannot_reach_us_since = Some(leader.now);
     leader.sends_heartbeats(5, 2);
-    let resignation = resigns(2, ResignationCause::MajorityCannotConnect);
+    let resignation = resigns(ResignationCause::MajorityCannotConnect);
     assert_eq!(leader.wakes(), (500, vec![resignation]));
     assert_eq!(leader.asks(), 50);
     assert_eq!(leader.receives([yes()]), [ENDED]);
@@ -630,8 +629,8 @@ fn an_ordered_resignation_ends_no_later_leadership() {
     story.facts.is_leader = true;
     story.acts();
     let cause = ResignationCause::Removal;
-    story.role.order_resignation(EPOCH - 1, NodeId(2), cause);
+    story.role.order_resignation(EPOCH - 1, cause);
     assert_eq!(story.acts(), []);
-    story.role.order_resignation(EPOCH, NodeId(2), cause);
-    assert_eq!(story.acts(), [resigns(2, cause)]);
+    story.role.order_resignation(EPOCH, cause);
+    assert_eq!(story.acts(), [resigns(cause)]);
 }

@@ -33,6 +33,14 @@ impl VoteState {
             committed: self.leader >= 0,
         }
     }
+
+    /// The vote in a refusal, without its candidate. openraft stores it as the vote of this voter,
+    /// which has not compared its log with that of the candidate.
+    pub(crate) fn to_later_vote(&self) -> Vote<i32> {
+        let mut vote = self.clone();
+        vote.voted = -1;
+        vote.to_raft_vote()
+    }
 }
 
 impl EntryPosition {
@@ -76,7 +84,7 @@ impl AppendBatchesResponse {
             0 => AppendEntriesResponse::Success,
             1 => AppendEntriesResponse::PartialSuccess(self.matched.entry_id()),
             2 => AppendEntriesResponse::Conflict,
-            _ => AppendEntriesResponse::HigherVote(self.vote.to_raft_vote()),
+            _ => AppendEntriesResponse::HigherVote(self.vote.to_later_vote()),
         }
     }
 }
@@ -92,7 +100,10 @@ impl GrantVoteResponse {
 
     pub(crate) fn to_raft(&self) -> VoteResponse<i32> {
         VoteResponse {
-            vote: self.vote.to_raft_vote(),
+            vote: match self.granted {
+                true => self.vote.to_raft_vote(),
+                false => self.vote.to_later_vote(),
+            },
             vote_granted: self.granted,
             last_log_id: self.last.entry_id(),
         }

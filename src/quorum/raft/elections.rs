@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use openraft::raft::VoteRequest;
-use openraft::{Raft, ServerState, Vote};
+use openraft::{Raft, ServerState};
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 use tracing::{info, warn};
@@ -24,7 +24,7 @@ use crate::quorum::election::pre_vote::PreVoteAnswer;
 use crate::quorum::election::role::VoterRole;
 use crate::quorum::fault::Fault;
 use crate::quorum::rpc::peers::{Peers, RequestError};
-use crate::quorum::rpc::wire::{PreVoteRequest, PreVoteResponse, VoterRequest};
+use crate::quorum::rpc::wire::{PreVoteRequest, PreVoteResponse, VoteState, VoterRequest};
 use crate::quorum::shared::Shared;
 use crate::quorum::storage::eligibility::EpochAndOffset;
 
@@ -136,13 +136,7 @@ impl Elections {
                         let sent = self.raft.trigger().heartbeat().await;
                         sent.map_err(consensus_fault)?;
                     }
-                    ElectionAction::Resign {
-                        epoch,
-                        vote_for,
-                        cause,
-                    } => {
-                        self.resign(epoch, vote_for, cause).await?;
-                    }
+                    ElectionAction::Resign { epoch, cause } => self.resign(epoch, cause).await?,
                     ElectionAction::ProbeLeader(leader) => probes.push(self.ask(leader, true)),
                     ElectionAction::Warn(warning) => self.warn(warning),
                 }
@@ -169,8 +163,8 @@ impl Elections {
     }
 
     /// Makes this voter resign if it leads in `epoch` or an earlier one.
-    pub(crate) fn resign_soon(&self, epoch: i32, vote_for: NodeId, cause: ResignationCause) {
-        self.role().order_resignation(epoch, vote_for, cause);
+    pub(crate) fn resign_soon(&self, epoch: i32, cause: ResignationCause) {
+        self.role().order_resignation(epoch, cause);
         self.event.notify_one();
     }
 
@@ -291,14 +285,8 @@ impl Elections {
         }
     }
 
-    /// openraft has no command to resign, but a leader steps down when it votes for another voter in
-    /// a later epoch. With a vote for itself, it would remain a leader that commits nothing.
-    async fn resign(
-        &self,
-        epoch: i32,
-        other: NodeId,
-        cause: ResignationCause,
-    ) -> Result<(), Fault> {
+    /// openraft has no command to resign, but a leader steps down when it enters a later epoch.
+    async fn resign(&self, epoch: i32, cause: ResignationCause) -> Result<(), Fault> {
         let reason = match cause {
             ResignationCause::Removal => "it is to be removed from the voters",
             ResignationCause::LaterEpoch => "a former voter has a later epoch",
@@ -316,14 +304,20 @@ impl Elections {
             true => info!(epoch, "the leader of the quorum resigns, because {reason}"),
             false => warn!(epoch, "the leader of the quorum resigns, because {reason}"),
         }
-        // This log id is newer than any entry, also one that is appended meanwhile.
-        let newest = log_id(epoch + 1, 0);
-        let vote = Vote::new(newest.leader_id.term, other.0);
-        let voted = self.raft.vote(VoteRequest::new(vote, Some(newest))).await;
-        if is_planned && voted.as_ref().is_ok_and(|it| it.vote_granted) {
+        if self.enter_epoch(epoch + 1).await? && is_planned {
             self.peers.disconnect_after_resignation(epoch);
         }
-        voted.map(drop).map_err(consensus_fault)
+        Ok(())
+    }
+
+    /// Moves this voter to a later epoch without a vote, and returns whether openraft has accepted
+    /// that. Apache Kafka would repeat a stored vote for a candidate without comparing the logs.
+    async fn enter_epoch(&self, epoch: i32) -> Result<bool, Fault> {
+        // This log id is newer than any entry, also one that is appended meanwhile.
+        let newest = log_id(epoch, 0);
+        let vote = VoteState::in_epoch(epoch).to_raft_vote();
+        let voted = self.raft.vote(VoteRequest::new(vote, Some(newest))).await;
+        Ok(voted.map_err(consensus_fault)?.vote_granted)
     }
 
     fn warn(&self, warning: ElectionWarning) {

@@ -269,7 +269,7 @@ impl VoterClient {
             header: self.header(),
         });
         let response: VoteState = self.send(&vote, request, |_| Ok(())).await?;
-        Ok(response.to_raft_vote())
+        Ok(response.to_later_vote())
     }
 }
 

@@ -103,8 +103,8 @@ impl VoterRequests<'_> {
             VoterRequest::PreVote(probe) if probe.is_probe => {
                 self.record_address(&probe);
                 if probe.later_epoch > self.elections.epoch() {
-                    let (sender, cause) = (NodeId(probe.candidate), ResignationCause::LaterEpoch);
-                    self.elections.resign_soon(probe.later_epoch, sender, cause);
+                    let cause = ResignationCause::LaterEpoch;
+                    self.elections.resign_soon(probe.later_epoch, cause);
                 }
                 Ok(wire::encode_response(&self.elections.own_response()))
             }
@@ -183,11 +183,7 @@ impl VoterRequests<'_> {
         let epoch = eligibility
             .lost_promises
             .map_or(0, |promises| promises.epoch);
-        let newer = VoteState {
-            epoch,
-            ..VoteState::default()
-        };
-        Ok((vote.epoch < epoch).then(|| newer.to_raft_vote()))
+        Ok((vote.epoch < epoch).then(|| VoteState::in_epoch(epoch).to_raft_vote()))
     }
 
     /// Treats this voter like an empty one if the leader has seen it with another or a newer disk.

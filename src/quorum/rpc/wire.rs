@@ -265,6 +265,16 @@ pub(crate) fn encode_response(response: &impl Field) -> Bytes {
     out.into()
 }
 
+impl VoteState {
+    /// An epoch without a leader and without a vote.
+    pub(crate) fn in_epoch(epoch: i32) -> Self {
+        Self {
+            epoch,
+            ..Self::default()
+        }
+    }
+}
+
 impl RequestHeader {
     /// The origin of the sender's log.
     pub(crate) fn log_origin(&self) -> LogOrigin {
