@@ -51,6 +51,34 @@ impl ConnectionPool {
     ) -> Result<R::Response, ClientError> {
         let connections = self.connections_to(node);
         let _permit = connections.permits.acquire().await;
+        let connection = self.take(&connections, address, timeout).await?;
+        connections.call(connection, request).await
+    }
+
+    /// Like [`Self::call`], but sends nothing to a node that lists the API of `Other`.
+    pub(crate) async fn call_unless_listed<R: Request, Other: Request>(
+        &self,
+        node: NodeId,
+        address: &HostAndPort,
+        request: &R,
+        timeout: Duration,
+    ) -> Result<Option<R::Response>, ClientError> {
+        let connections = self.connections_to(node);
+        let _permit = connections.permits.acquire().await;
+        let connection = self.take(&connections, address, timeout).await?;
+        if connection.version_of::<Other>().is_some() {
+            connections.idle.lock().push(connection);
+            return Ok(None);
+        }
+        connections.call(connection, request).await.map(Some)
+    }
+
+    async fn take(
+        &self,
+        connections: &NodeConnections,
+        address: &HostAndPort,
+        timeout: Duration,
+    ) -> Result<Connection, ClientError> {
         let mut connection = match connections.take_open() {
             Some(connection) => connection,
             None => {
@@ -60,10 +88,7 @@ impl ConnectionPool {
             }
         };
         connection.set_timeout(timeout);
-        let version = connection.version_of::<R>().unwrap_or(R::VERSIONS.min);
-        let response = connection.call_in_version(request, version).await?;
-        connections.idle.lock().push(connection);
-        Ok(response)
+        Ok(connection)
     }
 
     /// Closes the connections to one node, each after its current request.
@@ -88,6 +113,18 @@ impl ConnectionPool {
 }
 
 impl NodeConnections {
+    /// Sends a request, and keeps the connection if it gets a response.
+    async fn call<R: Request>(
+        &self,
+        mut connection: Connection,
+        request: &R,
+    ) -> Result<R::Response, ClientError> {
+        let version = connection.version_of::<R>().unwrap_or(R::VERSIONS.min);
+        let response = connection.call_in_version(request, version).await?;
+        self.idle.lock().push(connection);
+        Ok(response)
+    }
+
     /// Drops the connections to a process that has ended, so that no request is lost on one.
     fn take_open(&self) -> Option<Connection> {
         let mut idle = self.idle.lock();

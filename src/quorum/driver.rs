@@ -100,6 +100,7 @@ pub(super) fn build_shared_state(
         kraft_version: opened.log.voter_history().shared_kraft_version(),
         voters: watch::Sender::new(voters),
         addresses: Default::default(),
+        kafka_voters: Default::default(),
         log: opened.log.into(),
         voter_state: opened.voter_state.into(),
         images,

@@ -1,16 +1,20 @@
 //! What the leader returns to brokers that fetch the metadata log or a snapshot of it. Brokers get
-//! only committed records, so they never have to truncate what they fetched here.
+//! only committed records, so they never have to truncate what they fetched here. A voter that runs
+//! Apache Kafka gets all records, and its next fetch acknowledges them.
 
 use std::io;
 
 use bytes::Bytes;
+use tokio::sync::watch;
 
 use super::fault::{Fault, IoContext};
+use super::kafka_voters::VoterFetch;
 use super::rpc::wire::{self, LeaderLog};
 use super::settings::FETCH_BYTES_MAX;
 use super::storage::snapshot::{self, SnapshotId};
 use super::view::QuorumView;
 use crate::base::{DirectoryId, NodeId};
+use crate::os::clock;
 use crate::os::disk::OpenMode;
 
 /// What an observer needs next.
@@ -28,12 +32,68 @@ pub(crate) enum FetchedLog {
 impl QuorumView {
     /// Continues the log of an observer that ends at `offset` with a batch of `last_epoch`
     /// (ReplicatedLog.validateOffsetAndEpoch). This waits for the disk.
-    pub(crate) fn fetch(
+    pub(crate) fn fetch(&self, offset: i64, last_epoch: i32, bytes_max: i32) -> Result<FetchedLog, Fault> {
+        if let Some(instead) = self.snapshot_or_divergence(offset, last_epoch)? {
+            return Ok(instead);
+        }
+        let records = self.read_committed(offset, size_limit(bytes_max))?;
+        Ok(FetchedLog::Records(records.unwrap_or_default()))
+    }
+
+    /// Whether the sender of a fetch is a voter that runs Apache Kafka.
+    pub(crate) fn is_kafka_voter(&self, id: NodeId, directory: DirectoryId) -> bool {
+        self.shared.kafka_voters.contains(id) && self.shared.voters.borrow().is_listed(id, directory)
+    }
+
+    /// Whether this node has won the election of `epoch`. It is published as leader only after a
+    /// commit, which may need the fetches of voters that run Apache Kafka.
+    pub(crate) fn is_elected_in(&self, epoch: i32) -> bool {
+        self.voter.as_ref().is_some_and(|it| it.led_epoch() == Some(epoch))
+    }
+
+    /// Watches the end of the log of a leader, including the records that are not committed.
+    pub(crate) fn log_end(&self) -> watch::Receiver<i64> {
+        self.shared.kafka_voters.log_end.subscribe()
+    }
+
+    /// Like [`Self::fetch`] for a voter that runs Apache Kafka, and counts the records before `offset`
+    /// as acknowledged. Returns `None` unless this node leads in `epoch`.
+    pub(crate) fn fetch_as_voter(
+        &self,
+        voter: NodeId,
+        epoch: i32,
+        (offset, last_epoch): (i64, i32),
+        bytes_max: i32,
+    ) -> Result<Option<FetchedLog>, Fault> {
+        let is_leader = || self.is_elected_in(epoch) && self.shared.log.lock().last_epoch() == epoch;
+        if !is_leader() {
+            return Ok(None);
+        }
+        let fetched = match self.snapshot_or_divergence(offset, last_epoch)? {
+            Some(instead) => instead,
+            None => {
+                let records = self.read_until(offset, i64::MAX, size_limit(bytes_max))?;
+                FetchedLog::Records(records.unwrap_or_default())
+            }
+        };
+        // A later leader may have changed the log meanwhile.
+        if !is_leader() {
+            return Ok(None);
+        }
+        if matches!(fetched, FetchedLog::Records(_)) {
+            let time = clock::now();
+            let fetch = VoterFetch { epoch, offset, time };
+            self.shared.kafka_voters.record_fetch(voter, fetch);
+        }
+        Ok(Some(fetched))
+    }
+
+    /// What a log needs instead of records; `None` if it is a prefix of this log.
+    fn snapshot_or_divergence(
         &self,
         offset: i64,
         last_epoch: i32,
-        bytes_max: i32,
-    ) -> Result<FetchedLog, Fault> {
+    ) -> Result<Option<FetchedLog>, Fault> {
         let (start, epoch_end) = {
             let log = self.shared.log.lock();
             (log.log_start(), log.end_offset_for_epoch(last_epoch))
@@ -42,15 +102,11 @@ impl QuorumView {
         if (offset == 0 || is_deleted)
             && let Some(id) = self.newest_snapshot()?
         {
-            return Ok(FetchedLog::Snapshot(id));
+            return Ok(Some(FetchedLog::Snapshot(id)));
         }
         let (epoch, end_offset) = epoch_end.unwrap_or((start.epoch, start.offset));
-        if epoch != last_epoch || end_offset < offset {
-            return Ok(FetchedLog::Diverging { epoch, end_offset });
-        }
-        let bytes_max = usize::try_from(bytes_max.min(FETCH_BYTES_MAX)).unwrap_or(0);
-        let records = self.read_committed(offset, bytes_max)?;
-        Ok(FetchedLog::Records(records.unwrap_or_default()))
+        let diverges = epoch != last_epoch || end_offset < offset;
+        Ok(diverges.then_some(FetchedLog::Diverging { epoch, end_offset }))
     }
 
     /// Describes the Raft log at an offset for a controller that fetches. This may wait for the disk.
@@ -113,13 +169,22 @@ impl QuorumView {
         bytes_max: usize,
     ) -> Result<Option<Bytes>, Fault> {
         let committed = *self.shared.high_watermark.borrow();
+        self.read_until(offset, committed, bytes_max)
+    }
+
+    fn read_until(&self, offset: i64, end: i64, bytes_max: usize) -> Result<Option<Bytes>, Fault> {
         let log = self.shared.log.lock();
         if offset < log.log_start().offset {
             return Ok(None);
         }
-        let (from, until) = (log.index_of_offset(offset), log.index_of_offset(committed));
+        let (from, until) = (log.index_of_offset(offset), log.index_of_offset(end));
         let batches = log.read(from, until, bytes_max)?;
         let bytes: Vec<u8> = batches.into_iter().flat_map(|(_, bytes)| bytes).collect();
         Ok(Some(bytes.into()))
     }
+}
+
+/// The most bytes in the response to a fetch that asks for `bytes_max`.
+fn size_limit(bytes_max: i32) -> usize {
+    usize::try_from(bytes_max.min(FETCH_BYTES_MAX)).unwrap_or(0)
 }

@@ -11,13 +11,14 @@
 //! - `progress`: how far other nodes have copied the log
 //! - `contact`: the times of the last contact with a leader, and of commits
 //! - `addresses`: chooses among the addresses of a voter
+//! - `kafka_voters`: the voters that run Apache Kafka during a move
 //! - `shared`: the open log and the published values, which the running parts share
 //! - `rpc/`: the requests between voters
 //! - `election/`: when a voter stands for election or resigns
 //! - `observer/`: fetches the log, on a node that is no voter
 //! - `raft/`: a controller, which runs openraft
 //! - `view`: what the rest of the node can read and ask
-//! - `fetches`: serves the log to brokers
+//! - `fetches`: serves the log to brokers, and to voters that run Apache Kafka
 //! - `changes/`: adds, removes and moves voters
 //! - `driver`: the thread that runs the part of a controller or of a broker
 //! - `repair/`: reads and replaces the log of a stopped node
@@ -36,6 +37,7 @@ mod driver;
 mod election;
 mod fault;
 mod fetches;
+mod kafka_voters;
 mod metadata_loader;
 mod observer;
 mod progress;

@@ -19,6 +19,7 @@ use crate::protocol::records::control::VoterEndpoint;
 use super::addresses::{LearnedAddresses, address_of};
 use super::contact::ContactHistory;
 use super::fault::Fault;
+use super::kafka_voters::KafkaVoters;
 use super::metadata_loader::ImagePublisher;
 use super::progress::Observers;
 use super::settings::{NAMES_ONLY_ITSELF, Settings};
@@ -46,6 +47,7 @@ pub(crate) struct Shared {
     /// The newest voters of the log, for the same readers.
     pub(super) voters: watch::Sender<CurrentVoters>,
     pub(super) addresses: watch::Sender<LearnedAddresses>,
+    pub(super) kafka_voters: KafkaVoters,
     pub(super) flusher: Flusher,
     pub(super) images: Arc<ImagePublisher>,
     pub(super) leadership: watch::Sender<LeaderAndEpoch>,

@@ -1,5 +1,6 @@
 //! The replication of the metadata log on controller listeners: Fetch, versions 4-18, and
-//! FetchSnapshot, versions 0-1, for observers; the messages of other voters.
+//! FetchSnapshot, versions 0-1, for observers and for voters that run Apache Kafka; the messages of
+//! other voters.
 //!
 //! - Fetch: the log is named by its topic id, which needs v13 · v16 the leader's address · v17 the
 //!   broker's directory id (KIP-853) · v18 the broker's high watermark (KIP-1166)
@@ -101,26 +102,26 @@ async fn read_log(
         return Err(ErrorCode::InvalidRequest);
     }
     let quorum = &ctx.node.quorum;
+    // Each version has only one of the two ids; the other is -1.
+    let sender = NodeId(request.replica_id.0.max(request.replica_state.replica_id.0));
+    let directory = DirectoryId(wanted.replica_directory_id.into());
+    let is_controller = wanted.unknown_tagged_fields.contains_key(&tags::LEADER_LOG);
+    let (bytes_max, wait) = (request.max_bytes, Duration::from_millis(wait));
+    if !is_controller && quorum.is_kafka_voter(sender, directory) {
+        return read_log_for_voter(ctx, sender, wanted, bytes_max, wait).await;
+    }
     let (mut leadership, mut committed) = (quorum.leadership(), quorum.high_watermark());
     check_leader(ctx, epoch)?;
-    // Each version has only one of the two ids; the other is -1.
-    let observer = NodeId(request.replica_id.0.max(request.replica_state.replica_id.0));
-    quorum.record_observer(
-        observer,
-        DirectoryId(wanted.replica_directory_id.into()),
-        offset,
-    );
+    quorum.record_observer(sender, directory, offset);
     if last_epoch == epoch {
         tokio::select! {
             biased;
             _ = committed.wait_for(|end| *end != offset || *end > wanted.high_watermark) => {}
             _ = leadership.changed() => {}
             () = ctx.node.shutdown.stopped() => {}
-            () = clock::sleep(Duration::from_millis(wait)) => {}
+            () = clock::sleep(wait) => {}
         }
     }
-    let is_controller = wanted.unknown_tagged_fields.contains_key(&tags::LEADER_LOG);
-    let bytes_max = request.max_bytes;
     let read = move |quorum: &QuorumView| {
         let fetched = quorum.fetch(offset, last_epoch, bytes_max)?;
         let next_offset = match fetched {
@@ -132,10 +133,53 @@ async fn read_log(
     };
     let (fetched, log, log_start_offset) = read_from_disk(ctx, read).await?;
     check_leader(ctx, epoch)?;
-    let mut partition = PartitionData::default()
+    let mut partition = partition_with(fetched)
         .with_high_watermark(*committed.borrow())
         .with_log_start_offset(log_start_offset);
     partition.unknown_tagged_fields.extend(log);
+    Ok(partition)
+}
+
+/// Serves a voter that runs Apache Kafka. Its fetch acknowledges records, so it is read before it waits.
+async fn read_log_for_voter(
+    ctx: &ControllerContext,
+    voter: NodeId,
+    wanted: &FetchPartition,
+    bytes_max: i32,
+    wait: Duration,
+) -> Result<PartitionData, ErrorCode> {
+    let (quorum, epoch) = (&ctx.node.quorum, wanted.current_leader_epoch);
+    let (mut leadership, mut committed) = (quorum.leadership(), quorum.high_watermark());
+    let (mut log_end, end) = (quorum.log_end(), (wanted.fetch_offset, wanted.last_fetched_epoch));
+    check_elected(ctx, epoch)?;
+    let read = move |quorum: &QuorumView| {
+        Ok((quorum.fetch_as_voter(voter, epoch, end, bytes_max)?, quorum.log_start_offset()))
+    };
+    // The high watermark of a new leader may be below that of the voter, which would end Kafka.
+    let is_active = || check_leader(ctx, epoch).is_ok();
+    let (mut fetched, mut log_start_offset) = read_from_disk(ctx, read).await?;
+    if matches!(&fetched, Some(FetchedLog::Records(records)) if records.is_empty()) {
+        let known = if is_active() { wanted.high_watermark } else { i64::MAX };
+        tokio::select! {
+            biased;
+            _ = log_end.wait_for(|offset| *offset > wanted.fetch_offset) => {}
+            _ = committed.wait_for(|offset| *offset > known) => {}
+            _ = leadership.changed() => {}
+            () = ctx.node.shutdown.stopped() => {}
+            () = clock::sleep(wait) => {}
+        }
+        (fetched, log_start_offset) = read_from_disk(ctx, read).await?;
+    }
+    // The offset of a later leader could cover records that differ from those of the voter.
+    let (was_active, offset) = (is_active(), *committed.borrow());
+    let high_watermark = if was_active && is_active() { offset } else { -1 };
+    Ok(partition_with(fetched.ok_or(ErrorCode::NotLeaderOrFollower)?)
+        .with_high_watermark(high_watermark)
+        .with_log_start_offset(log_start_offset))
+}
+
+fn partition_with(fetched: FetchedLog) -> PartitionData {
+    let mut partition = PartitionData::default();
     match fetched {
         FetchedLog::Records(records) => partition.records = Some(records),
         FetchedLog::Snapshot(id) => {
@@ -147,7 +191,7 @@ async fn read_log(
             partition.diverging_epoch.end_offset = end_offset;
         }
     }
-    Ok(partition)
+    partition
 }
 
 pub(in crate::api) async fn fetch_snapshot(
@@ -197,7 +241,7 @@ async fn read_snapshot(
     wanted: &fetch_snapshot_request::PartitionSnapshot,
     max_bytes: i32,
 ) -> Result<(Bytes, u64), ErrorCode> {
-    check_leader(ctx, wanted.current_leader_epoch)?;
+    check_elected(ctx, wanted.current_leader_epoch)?;
     let id = SnapshotId {
         end_offset: wanted.snapshot_id.end_offset,
         epoch: wanted.snapshot_id.epoch,
@@ -249,6 +293,14 @@ fn check_sender(ctx: &ControllerContext, cluster_id: Option<&StrBytes>) -> Resul
     match cluster_id.is_none_or(|id| id.as_str() == ctx.node.cluster_id) {
         true => Ok(()),
         false => Err(ErrorCode::InconsistentClusterId.into()),
+    }
+}
+
+/// Like [`check_leader`], but also accepts a leader before its first commit.
+fn check_elected(ctx: &ControllerContext, epoch: i32) -> Result<(), ErrorCode> {
+    match ctx.node.quorum.is_elected_in(epoch) {
+        true => Ok(()),
+        false => check_leader(ctx, epoch),
     }
 }
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use kafka_protocol::messages::fetch_response::{NodeEndpoint, PartitionData};
 use kafka_protocol::messages::fetch_snapshot_request::{self, PartitionSnapshot, TopicSnapshot};
-use kafka_protocol::messages::{BrokerId, FetchRequest, FetchSnapshotRequest, TopicName};
+use kafka_protocol::messages::{BrokerId, FetchRequest, FetchSnapshotRequest, TopicName, VoteRequest};
 use kafka_protocol::protocol::{Encodable, StrBytes};
 use tracing::warn;
 
@@ -210,6 +210,7 @@ impl<C: LogCopy> Observer<C> {
                 leader: leader.0,
                 epoch: partition.current_leader.leader_epoch,
                 high_watermark: partition.high_watermark,
+                is_apache_kafka: connection.version_of::<VoteRequest>().is_some(),
                 log: log.and_then(|field| decode_response(field).ok()),
             };
             self.store(&source, partition, &mut connection).await?;

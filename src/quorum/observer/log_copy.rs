@@ -25,7 +25,7 @@ pub(crate) trait LogCopy {
     fn depends_on_fetches(&self) -> bool;
 
     /// Records from which leader the log is fetched, if from any.
-    fn follow(&self, leadership: LeaderAndEpoch, address: Option<HostAndPort>);
+    fn follow(&mut self, leadership: LeaderAndEpoch, address: Option<HostAndPort>);
 
     /// Fails if nothing of this leader could be stored, so that no snapshot is fetched in vain.
     fn check_source(&self, _source: &FetchSource) -> Result<(), FetchInterruption> {
@@ -58,6 +58,7 @@ pub(crate) struct FetchSource {
     pub(crate) leader: i32,
     pub(crate) epoch: i32,
     pub(crate) high_watermark: i64,
+    pub(crate) is_apache_kafka: bool,
     /// `None` from Apache Kafka and from earlier releases.
     pub(crate) log: Option<LeaderLog>,
 }

@@ -206,7 +206,7 @@ impl LogCopy for ObserverLog {
         true
     }
 
-    fn follow(&self, leadership: LeaderAndEpoch, address: Option<HostAndPort>) {
+    fn follow(&mut self, leadership: LeaderAndEpoch, address: Option<HostAndPort>) {
         self.shared.publish_leader(leadership, address);
     }
 

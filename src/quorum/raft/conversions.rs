@@ -71,10 +71,7 @@ impl AppendBatchesResponse {
                 out.matched = EntryPosition::new(*matched, log);
             }
             AppendEntriesResponse::Conflict => out.outcome = 2,
-            AppendEntriesResponse::HigherVote(vote) => {
-                out.outcome = 3;
-                out.vote = vote.into();
-            }
+            AppendEntriesResponse::HigherVote(vote) => out = Self::with_later_vote(vote.into()),
         }
         out
     }

@@ -127,10 +127,7 @@ impl Elections {
                     ElectionAction::Learn(promises) => {
                         self.shared.voter_state.lock().learn(promises)
                     }
-                    ElectionAction::StandForElection { epoch } => {
-                        info!(epoch, "this controller stands for election");
-                        self.raft.trigger().elect().await.map_err(consensus_fault)?;
-                    }
+                    ElectionAction::StandForElection { epoch } => self.stand(epoch).await?,
                     ElectionAction::MarkCaughtUp => self.shared.voter_state.lock().caught_up()?,
                     ElectionAction::SendHeartbeats => {
                         let sent = self.raft.trigger().heartbeat().await;
@@ -156,7 +153,7 @@ impl Elections {
         epoch_of(self.raft.server_metrics().borrow().vote.leader_id.term)
     }
 
-    /// Makes this voter ask the others what it may have lost.
+    /// Starts a campaign, in which this voter also asks the others what it may have lost.
     pub(super) fn forget_leader(&self) {
         self.role().forget_leader();
         self.event.notify_one();
@@ -283,6 +280,17 @@ impl Elections {
             };
             (voter, answer)
         }
+    }
+
+    /// Stands for election in `epoch` or a later one: a voter of Apache Kafka that gets no votes
+    /// enters one epoch after the other.
+    async fn stand(&self, mut epoch: i32) -> Result<(), Fault> {
+        let of_kafka = self.shared.kafka_voters.newest_epoch();
+        if of_kafka >= epoch && self.enter_epoch(of_kafka).await? {
+            epoch = of_kafka + 1;
+        }
+        info!(epoch, "this controller stands for election");
+        self.raft.trigger().elect().await.map_err(consensus_fault)
     }
 
     /// openraft has no command to resign, but a leader steps down when it enters a later epoch.

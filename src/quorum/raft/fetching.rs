@@ -1,8 +1,10 @@
 //! A controller that no leader sends its log to fetches it like a broker: one that is no voter yet,
-//! and one that was removed or has missed changes of the voters.
+//! one that was removed or has missed changes of the voters, and one whose leader runs Apache Kafka.
 //!
-//! Fetches return only committed batches and acknowledge nothing. They reach openraft as appends of
-//! the leader, so the controller has one log in every role, and can become a voter at any time.
+//! Fetched batches reach openraft as appends of the leader, so the controller has one log in every
+//! role, and can become a voter at any time. A leader of Barnabas returns only committed batches. One
+//! of Apache Kafka returns all, and takes the next fetch as their acknowledgement. So a fetch goes
+//! beyond the committed records only after openraft has accepted and synced the batches of that leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +13,8 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
+use super::elections::Elections;
+use super::numbering;
 use super::voter_requests::FetchedRequest;
 use crate::base::{NodeId, Uuid};
 use crate::client::HostAndPort;
@@ -36,6 +40,7 @@ const OTHER_CLUSTER_DELAY: Duration = Duration::from_secs(5);
 /// Fetches the log whenever this controller needs to, until a fault occurs.
 pub(super) async fn fetch_when_needed(
     peers: &Peers,
+    elections: &Arc<Elections>,
     requests: mpsc::Sender<FetchedRequest>,
 ) -> Fault {
     let shared = &peers.shared;
@@ -45,7 +50,9 @@ pub(super) async fn fetch_when_needed(
             peers: peers.clone(),
             shared: shared.clone(),
             requests: requests.clone(),
-            fetched_offset: 0,
+            elections: elections.clone(),
+            committed_offset: 0,
+            following: None,
         };
         let mut observer = Observer::new(shared.clone(), copy);
         let fault = tokio::select! {
@@ -72,10 +79,12 @@ pub(super) async fn fetch_when_needed(
 
 async fn wait_until_needed(shared: &Shared) {
     let (mut voters, mut leader) = (shared.voters.subscribe(), shared.live_leader.subscribe());
+    let mut kafka_voters = shared.kafka_voters.epochs.subscribe();
     while voters.borrow_and_update().is_voter {
+        let is_mixed = !kafka_voters.borrow_and_update().is_empty();
         let delay = match leader.borrow_and_update().is_some() {
             true => None,
-            false if shared.kraft_version() > 0 => Some(LEADERLESS_DELAY),
+            false if is_mixed || shared.kraft_version() > 0 => Some(LEADERLESS_DELAY),
             // The voters in the options may be outdated, which only the log would show.
             false => is_empty(shared).then_some(shared.settings.timeouts.fetch),
         };
@@ -83,6 +92,7 @@ async fn wait_until_needed(shared: &Shared) {
             biased;
             _ = voters.changed() => {}
             _ = leader.changed() => {}
+            _ = kafka_voters.changed() => {}
             () = sleep_for(delay) => return,
         }
     }
@@ -95,14 +105,17 @@ async fn sleep_for(delay: Option<Duration>) {
     }
 }
 
-/// Waits until this controller is a voter with a leader.
+/// Waits until this controller is a voter with a leader of Barnabas.
 async fn wait_for_appends(shared: &Shared) {
     let (mut voters, mut leader) = (shared.voters.subscribe(), shared.live_leader.subscribe());
-    while !shared.is_voter() || shared.live_leader.borrow().is_none() {
+    let mut kafka_voters = shared.kafka_voters.epochs.subscribe();
+    let is_of_kafka = |leader| shared.kafka_voters.contains(leader);
+    while !shared.is_voter() || shared.live_leader.borrow().is_none_or(is_of_kafka) {
         tokio::select! {
             biased;
             _ = voters.changed() => {}
             _ = leader.changed() => {}
+            _ = kafka_voters.changed() => {}
         }
     }
 }
@@ -117,57 +130,80 @@ struct RaftCopy {
     peers: Peers,
     shared: Arc<Shared>,
     requests: mpsc::Sender<FetchedRequest>,
-    fetched_offset: i64,
+    elections: Arc<Elections>,
+    /// The end of the fetched records that a leader has reported as committed.
+    committed_offset: i64,
+    /// The leader of Apache Kafka on the current connection, and the end of what it has sent.
+    following: Option<(NodeId, i64)>,
 }
 
 impl RaftCopy {
-    /// The last batch that is known to be committed.
-    fn last_committed(&self) -> EntryPosition {
-        let stored = self.shared.voter_state.lock().committed_offset();
-        let applied = *self.shared.high_watermark.borrow();
+    /// The last batch that ends at or before `offset`.
+    fn last_before(&self, offset: i64) -> EntryPosition {
         let log = self.shared.log.lock();
-        let last = log.index_and_epoch_before(stored.max(applied).max(self.fetched_offset));
-        last.map_or_else(EntryPosition::default, |(index, epoch)| EntryPosition {
-            index: index.cast_signed(),
-            epoch,
-            end_offset: log.end_offset_of(index).unwrap_or(-1),
-        })
+        EntryPosition::new(numbering::last_before(offset, &log), &log)
     }
 
-    fn leader_log<'a>(&self, source: &'a FetchSource) -> Result<&'a LeaderLog, FetchInterruption> {
-        let settings = &self.shared.settings;
+    /// The end of the records that are known to be committed.
+    fn committed_end(&self) -> i64 {
+        let stored = self.shared.voter_state.lock().committed_offset();
+        let applied = *self.shared.high_watermark.borrow();
+        stored.max(applied).max(self.committed_offset)
+    }
+
+    /// The batch after which the next fetch continues.
+    fn last_fetched(&self) -> EntryPosition {
+        let uncommitted_end = self.following.map_or(0, |(_, end)| end);
+        self.last_before(self.committed_end().max(uncommitted_end))
+    }
+
+    /// The description of the leader's log; `None` for Apache Kafka, which has no Raft indexes.
+    fn leader_log<'a>(
+        &self,
+        source: &'a FetchSource,
+    ) -> Result<Option<&'a LeaderLog>, FetchInterruption> {
         let reason = match &source.log {
-            None => "it runs Apache Kafka or an earlier release",
             // openraft would take a vote for this node as its own leadership.
-            Some(_) if source.leader == settings.node_id.0 => "it has the node.id of this one",
+            _ if source.leader == self.shared.settings.node_id.0 => "it has the node.id of this one",
+            None if source.is_apache_kafka => return Ok(None),
+            None => "it runs an earlier release",
             Some(log) if log.kraft_version == 0 && self.shared.is_voter() => {
                 "its voters are static"
             }
-            Some(log) => return Ok(log),
+            Some(log) => return Ok(Some(log)),
         };
         Err(FetchInterruption::Unusable(reason.to_owned()))
     }
 
-    fn header(&self, log: &LeaderLog) -> RequestHeader {
+    /// Apache Kafka stores no origin, so its log counts as one with the history of this log.
+    fn header(&self, log: Option<&LeaderLog>) -> RequestHeader {
+        let own = self.shared.voter_state.lock().origin();
         RequestHeader {
             receiver: self.shared.settings.node_id.0,
-            rebuilds: log.rebuilds,
-            origin: log.origin,
+            rebuilds: log.map_or(own.rebuilds, |it| it.rebuilds),
+            origin: log.map_or(own.id, |it| it.origin),
             ..RequestHeader::default()
         }
     }
 
-    /// Executes a request in the name of the leader, after which the log is committed up to `end`.
+    /// Executes a request in the name of the leader, after which both logs are equal up to `end`.
     async fn execute(
         &mut self,
         source: &FetchSource,
         request: VoterRequest,
         end: i64,
     ) -> Result<(), FetchInterruption> {
+        let leader = NodeId(source.leader);
+        match source.is_apache_kafka {
+            true => self.shared.kafka_voters.insert(leader, source.epoch),
+            false => self.shared.kafka_voters.remove(leader),
+        }
+        // A new leader of Apache Kafka reports -1 until its first commit.
+        let has_committed = source.high_watermark >= 0;
         let (response, responded) = oneshot::channel();
         let fetched = FetchedRequest {
             request,
-            is_complete: end >= source.high_watermark,
+            is_complete: has_committed && end >= source.high_watermark,
             response,
         };
         self.requests
@@ -177,12 +213,15 @@ impl RaftCopy {
         let own_epoch = responded.await.map_err(|_| Fault::Ended)?;
         let own_epoch = own_epoch.map_err(|why| FetchInterruption::Unusable(why.to_string()))?;
         if own_epoch > source.epoch {
-            self.report_epoch(NodeId(source.leader), own_epoch).await;
+            self.report_epoch(leader, own_epoch).await;
             let reason = "its epoch has ended".to_owned();
             return Err(FetchInterruption::Unusable(reason));
         }
-        self.fetched_offset = end;
-        self.shared.record_leader_commit(source.high_watermark);
+        self.following = source.is_apache_kafka.then_some((leader, end));
+        if has_committed {
+            self.committed_offset = self.committed_offset.max(end.min(source.high_watermark));
+            self.shared.record_leader_commit(source.high_watermark);
+        }
         Ok(())
     }
 
@@ -216,19 +255,24 @@ impl LogCopy for RaftCopy {
     const NEEDS_LEADER_LOG: bool = true;
 
     fn end(&self) -> (i64, i32) {
-        let last = self.last_committed();
+        let last = self.last_fetched();
         (last.end_offset.max(0), last.epoch.max(0))
     }
 
     fn committed_offset(&self) -> i64 {
-        self.end().0
+        self.last_before(self.committed_end()).end()
     }
 
     fn depends_on_fetches(&self) -> bool {
         !self.shared.is_voter()
     }
 
-    fn follow(&self, leadership: LeaderAndEpoch, address: Option<HostAndPort>) {
+    fn follow(&mut self, leadership: LeaderAndEpoch, address: Option<HostAndPort>) {
+        let lost = self.following.take_if(|(it, _)| Some(*it) != leadership.leader);
+        // The end of the fetches stands for the closed connection of a leader of Barnabas.
+        if lost.is_some_and(|(leader, _)| *self.shared.live_leader.borrow() == Some(leader)) {
+            self.elections.forget_leader();
+        }
         self.shared.set_fetch_source(leadership.leader.zip(address));
     }
 
@@ -242,15 +286,18 @@ impl LogCopy for RaftCopy {
         records: &Bytes,
         batches: &[Batch<'_>],
     ) -> Result<(), FetchInterruption> {
-        let (log, before) = (self.leader_log(source)?, self.last_committed());
-        let numbered = batches.iter().zip(before.index + 1..);
-        let last = numbered.last().map(|(batch, index)| EntryPosition {
-            index,
-            epoch: batch.header.partition_leader_epoch,
-            end_offset: batch.header.next_offset(),
-        });
-        let committed = last.unwrap_or_else(|| before.clone());
-        let end = committed.end_offset.max(0);
+        let (log, before) = (self.leader_log(source)?, self.last_fetched());
+        let (mut end, mut committed) = (before.end(), self.last_before(before.end().min(source.high_watermark)));
+        for (batch, index) in batches.iter().zip(before.index + 1..) {
+            end = batch.header.next_offset();
+            if end <= source.high_watermark {
+                committed = EntryPosition {
+                    index,
+                    epoch: batch.header.partition_leader_epoch,
+                    end_offset: end,
+                };
+            }
+        }
         let request = VoterRequest::Append(AppendBatchesRequest {
             vote: vote_of(source),
             before,
@@ -280,7 +327,7 @@ impl LogCopy for RaftCopy {
         let request = VoterRequest::Install(InstallSnapshotRequest {
             vote: vote_of(source),
             last: EntryPosition {
-                index: log.index.saturating_sub(1),
+                index: log.map_or(id.end_offset, |it| it.index).saturating_sub(1),
                 epoch: id.epoch,
                 end_offset: id.end_offset,
             },

@@ -84,6 +84,8 @@ impl LogStore {
             }
         }
         self.shared.publish_voters(&log);
+        let log_end = &self.shared.kafka_voters.log_end;
+        log_end.send_replace(log.end_offset());
         Ok(())
     }
 

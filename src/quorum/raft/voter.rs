@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use openraft::{Config, Raft, SnapshotPolicy};
+use openraft::{Config, Raft, ServerState, SnapshotPolicy};
 use tokio::sync::{mpsc, oneshot};
 use tracing::info;
 
@@ -53,6 +53,15 @@ impl RunningVoter {
     pub(crate) fn vote(&self) -> Option<NodeId> {
         let vote = self.raft.metrics().borrow().vote;
         vote.leader_id.voted_for.map(NodeId)
+    }
+
+    /// The epoch whose election this voter has won, also before it has committed a record in it.
+    pub(crate) fn led_epoch(&self) -> Option<i32> {
+        let server = self.raft.server_metrics();
+        // openraft leaves its last state in the channel when it ends.
+        server.has_changed().ok()?;
+        let now = server.borrow();
+        (now.state == ServerState::Leader).then(|| epoch_of(now.vote.leader_id.term))
     }
 
     /// The Raft index up to which each voter has the log. Only the leader has these indexes.
@@ -131,8 +140,9 @@ pub(crate) async fn run_voter(
         result = follow_raft_state(&running, stop) => result,
         () = requests.serve(queued, queued_fetches) => Err(Fault::Ended),
         result = elections.run() => result,
-        fault = Box::pin(fetch_when_needed(peers, fetched)) => Err(fault),
+        fault = Box::pin(fetch_when_needed(peers, elections, fetched)) => Err(fault),
     };
+    let led_epoch = running.led_epoch();
     let epoch = shared.leadership.borrow().epoch;
     shared.publish_leader(
         LeaderAndEpoch {
@@ -146,6 +156,9 @@ pub(crate) async fn run_voter(
     result.unwrap_or_else(|fault| shared.report_fault(fault));
     // `shutdown` fails only if openraft panicked, which was already reported.
     let _ = raft.shutdown().await;
+    if let Some(epoch) = led_epoch {
+        Box::pin(connections.end_epoch(epoch)).await;
+    }
     connections.close();
     tasks.stop_and_wait().await;
 }

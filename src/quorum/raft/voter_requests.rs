@@ -45,7 +45,7 @@ pub(crate) struct QueuedRequest {
     pub(crate) response: oneshot::Sender<Result<Bytes, RejectedRequest>>,
 }
 
-/// Committed batches or a snapshot that this controller has fetched, as a request of the leader.
+/// Batches or a snapshot that this controller has fetched, as a request of the leader.
 pub(super) struct FetchedRequest {
     pub(super) request: VoterRequest,
     /// Whether it reaches the leader's high watermark.
@@ -122,8 +122,8 @@ impl VoterRequests<'_> {
         }
     }
 
-    /// Stores what this controller has fetched, and returns its epoch. Nothing is acknowledged, so
-    /// a controller that may have lost its promises does this too.
+    /// Stores what this controller has fetched, and returns its epoch. A leader of Barnabas
+    /// counts no fetches, so a controller that may have lost its promises does this too.
     async fn store_fetched(
         &self,
         request: &VoterRequest,
@@ -145,11 +145,13 @@ impl VoterRequests<'_> {
                 return Err(RejectedRequest::Invalid("it is never fetched"));
             }
         };
-        // A voter is in contact with a leader only if the requests of that leader arrive.
-        if own.epoch == leader.epoch && !self.shared.is_voter() {
+        // A voter is in contact with a leader of Barnabas only if the requests of that leader arrive.
+        let is_of_kafka = self.shared.kafka_voters.contains(NodeId(leader.leader));
+        if own.epoch == leader.epoch && (is_of_kafka || !self.shared.is_voter()) {
             self.elections.leader_seen(NodeId(leader.leader), None);
             if is_complete {
-                // A directory that is not among the current voters has promised nothing.
+                // A directory that is not among the current voters has promised nothing, and a
+                // leader of Apache Kafka counts a voter whatever it may have lost.
                 self.shared.voter_state.lock().caught_up()?;
             }
         }
@@ -209,6 +211,7 @@ impl VoterRequests<'_> {
         request: AppendBatchesRequest,
         connection: watch::Receiver<()>,
     ) -> Result<Bytes, RejectedRequest> {
+        self.shared.kafka_voters.remove(NodeId(request.vote.leader));
         self.detect_older_disk(&request)?;
         let response = match self.check_leader(&request.vote)? {
             Some(newer) => AppendEntriesResponse::HigherVote(newer),

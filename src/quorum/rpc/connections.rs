@@ -4,12 +4,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
+use kafka_protocol::messages::VoteRequest;
 
+use super::kafka::KafkaVoter;
 use super::peers::{RequestError, ResponseFuture, VoterTransport};
 use crate::base::NodeId;
-use crate::client::ConnectionPool;
+use crate::client::{ConnectionPool, HostAndPort};
+use crate::os::clock;
 use crate::protocol::voter::{VoterMessageRequest, VoterMessageResponse};
 use crate::quorum::shared::Shared;
+
+/// How long a stopping leader tries to reach the voters that run Apache Kafka.
+const END_EPOCH_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Keeps the connections open between requests: to a follower, a closed connection means that its
 /// leader has stopped.
@@ -34,6 +41,33 @@ impl VoterConnections {
         self.pool.close();
     }
 
+    /// Does the same for the followers that run Apache Kafka, which ignore closed connections.
+    pub(crate) async fn end_epoch(&self, epoch: i32) {
+        let voters = self.shared.kafka_voters.ids().into_iter();
+        let requests = voters.map(|id| async move {
+            let address = self.shared.voter_address(id)?;
+            let voter = self.kafka_voter(id, &address, END_EPOCH_TIMEOUT);
+            voter.end_epoch(epoch).await.ok()
+        });
+        // A voter without the request stands for election after its fetch timeout.
+        let _ = clock::timeout(END_EPOCH_TIMEOUT, join_all(requests)).await;
+    }
+
+    fn kafka_voter<'a>(
+        &'a self,
+        id: NodeId,
+        address: &'a HostAndPort,
+        timeout: Duration,
+    ) -> KafkaVoter<'a> {
+        KafkaVoter {
+            shared: &self.shared,
+            pool: &self.pool,
+            id,
+            address,
+            timeout,
+        }
+    }
+
     async fn send(
         self,
         voter: NodeId,
@@ -42,16 +76,31 @@ impl VoterConnections {
     ) -> Result<Bytes, RequestError> {
         let address = self.shared.voter_address(voter);
         let address = address.ok_or_else(|| RequestError::failed("its address is not known"))?;
-        let response = self
-            .pool
-            .call(voter, &address, &VoterMessageRequest(message), timeout)
-            .await;
-        let content = response.map_err(RequestError::failed).and_then(content_of);
+        let content = self.send_to(voter, &address, message, timeout).await;
         if content.is_err() {
             let (addresses, all) = (&self.shared.addresses, self.shared.addresses_of(voter));
             addresses.send_if_modified(|learned| learned.record_failure(voter, &address, &all));
         }
         content
+    }
+
+    /// Sends a request in the protocol of its receiver. Only Apache Kafka lists the API Vote.
+    async fn send_to(
+        &self,
+        voter: NodeId,
+        address: &HostAndPort,
+        message: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, RequestError> {
+        let (request, pool) = (VoterMessageRequest(message), &self.pool);
+        let response = pool.call_unless_listed::<_, VoteRequest>(voter, address, &request, timeout);
+        if let Some(response) = response.await.map_err(RequestError::failed)? {
+            self.shared.kafka_voters.remove(voter);
+            return content_of(response);
+        }
+        self.shared.kafka_voters.insert(voter, 0);
+        let voter = self.kafka_voter(voter, address, timeout);
+        Box::pin(voter.send(&request.0)).await
     }
 }
 

@@ -208,6 +208,7 @@ impl Peers {
         let voters = self.shared.other_voters();
         for removed in former.iter().filter(|id| !voters.contains(id)) {
             self.activities.lock().remove(removed);
+            self.shared.kafka_voters.remove(*removed);
             self.transport.disconnect(*removed);
         }
     }

@@ -275,6 +275,17 @@ impl VoteState {
     }
 }
 
+impl AppendBatchesResponse {
+    /// The response of a voter whose vote ends the leadership of the sender.
+    pub(crate) fn with_later_vote(vote: VoteState) -> Self {
+        Self {
+            outcome: 3,
+            vote,
+            ..Self::default()
+        }
+    }
+}
+
 impl RequestHeader {
     /// The origin of the sender's log.
     pub(crate) fn log_origin(&self) -> LogOrigin {
