@@ -57,6 +57,8 @@ pub(crate) mod inspection;
 #[cfg(test)]
 mod quorum_test;
 #[cfg(test)]
+mod takeover_test;
+#[cfg(test)]
 mod voters_test;
 
 use std::ops::Deref;

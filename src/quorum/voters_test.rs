@@ -32,8 +32,8 @@ use super::{Quorum, Settings};
 
 /// Passes requests between the running voters of one process.
 #[derive(Clone, Default)]
-struct LocalTransport {
-    running: Arc<Mutex<BTreeMap<i32, Arc<Quorum>>>>,
+pub(super) struct LocalTransport {
+    pub(super) running: Arc<Mutex<BTreeMap<i32, Arc<Quorum>>>>,
     /// The response to pre-votes of the voters that do not run, if they respond.
     stand_in: Arc<Mutex<Option<PreVoteResponse>>>,
     /// Stands for the connections of one voter.
@@ -62,7 +62,15 @@ impl VoterTransport for LocalTransport {
 }
 
 impl LocalTransport {
-    async fn start(&self, dir: &Path, id: i32) {
+    /// Voters that keep their leader although the test stalls.
+    pub(super) fn patient() -> Self {
+        Self {
+            fetch_timeout: Some(Duration::from_secs(6)),
+            ..Self::default()
+        }
+    }
+
+    pub(super) async fn start(&self, dir: &Path, id: i32) {
         let mut settings = Settings {
             voters: [1, 2, 3].map(NodeId).to_vec(),
             dir: dir.join(id.to_string()),
@@ -77,7 +85,7 @@ impl LocalTransport {
         self.running.lock().insert(id, Arc::new(started.unwrap()));
     }
 
-    async fn stop(&self, id: i32) {
+    pub(super) async fn stop(&self, id: i32) {
         let mut quorum = self.running.lock().remove(&id).unwrap();
         // Wait until no request uses this voter any more.
         while Arc::get_mut(&mut quorum).is_none() {
@@ -87,7 +95,7 @@ impl LocalTransport {
     }
 
     /// Waits until one voter is the leader and ready to append.
-    async fn wait_for_leader(&self) -> (Arc<Quorum>, i32, LeaderEpoch) {
+    pub(super) async fn wait_for_leader(&self) -> (Arc<Quorum>, i32, LeaderEpoch) {
         for _ in 0..12_000 {
             let running: Vec<_> = self.running.lock().clone().into_iter().collect();
             for (id, quorum) in running {
@@ -102,7 +110,7 @@ impl LocalTransport {
     }
 }
 
-async fn append_option(quorum: &Quorum, epoch: LeaderEpoch, value: i32) {
+pub(super) async fn append_option(quorum: &Quorum, epoch: LeaderEpoch, value: i32) {
     let (mut journal, _) = quorum.open_journal(epoch).unwrap();
     let record = option_record("a", value);
     journal.append(&[record], false).await.unwrap();
@@ -120,7 +128,7 @@ async fn wait_until_caught_up(dir: &Path, id: i32) {
     }
 }
 
-fn read_log(dir: &Path, id: i32) -> Vec<u8> {
+pub(super) fn read_log(dir: &Path, id: i32) -> Vec<u8> {
     let name = "__cluster_metadata-0/00000000000000000000.log";
     fs::read(dir.join(id.to_string()).join(name)).unwrap()
 }
@@ -139,6 +147,8 @@ async fn a_leader_is_elected_again_after_one_has_resigned() {
     voters.stop(follower).await;
     voters.stop(follower % 3 + 1).await;
     leadership.wait_for(|now| now.epoch > epoch).await.unwrap();
+    // Apache Kafka would grant a stored vote without comparing the logs.
+    assert_eq!(voters.running.lock()[&leader].position().vote, None);
     voters.start(dir.path(), follower).await;
     let (quorum, _, epoch) = voters.wait_for_leader().await;
     append_option(&quorum, epoch, 0).await;
@@ -151,10 +161,7 @@ async fn a_leader_is_elected_again_after_one_has_resigned() {
 #[tokio::test]
 async fn three_voters_have_equal_logs_after_a_leader_failure() {
     let dir = TempDir::new();
-    let voters = LocalTransport {
-        fetch_timeout: Some(Duration::from_secs(6)),
-        ..LocalTransport::default()
-    };
+    let voters = LocalTransport::patient();
     for id in 1..=3 {
         voters.start(dir.path(), id).await;
     }
@@ -190,7 +197,7 @@ async fn three_voters_have_equal_logs_after_a_leader_failure() {
 }
 
 /// The request with which leader 2 of epoch 1 sends its first two batches.
-fn first_append() -> AppendBatchesRequest {
+pub(super) fn first_append() -> AppendBatchesRequest {
     let batches = [0, 1].map(|offset| {
         let mut batch = control::no_op_batch(Default::default(), 0);
         control::set_offset_and_epoch(&mut batch, offset, 1);
@@ -208,7 +215,7 @@ fn first_append() -> AppendBatchesRequest {
 }
 
 /// The position after the batches of [`first_append`].
-fn second_batch() -> EntryPosition {
+pub(super) fn second_batch() -> EntryPosition {
     EntryPosition {
         index: 1,
         epoch: 1,
@@ -234,7 +241,7 @@ fn header() -> RequestHeader {
 impl LocalTransport {
     /// Starts voter 1 and waits until it takes part. The others respond to pre-votes with this epoch
     /// and a log of epoch 1 with this end.
-    async fn start_first_voter(&self, dir: &Path, epoch: i32, end_offset: i64) {
+    pub(super) async fn start_first_voter(&self, dir: &Path, epoch: i32, end_offset: i64) {
         *self.stand_in.lock() = Some(PreVoteResponse {
             epoch,
             end_offset,
@@ -259,7 +266,7 @@ impl LocalTransport {
         response.map_err(|error| error.to_string())
     }
 
-    async fn append_to_first_voter(
+    pub(super) async fn append_to_first_voter(
         &self,
         request: AppendBatchesRequest,
     ) -> Result<AppendBatchesResponse, String> {
@@ -272,7 +279,7 @@ impl LocalTransport {
     }
 
     /// Whether voter 1 votes for voter 3.
-    async fn gets_vote(&self, epoch: i32, last: EntryPosition) -> bool {
+    pub(super) async fn gets_vote(&self, epoch: i32, last: EntryPosition) -> bool {
         let request = VoterRequest::Vote(GrantVoteRequest {
             vote: VoteState {
                 epoch,
@@ -286,7 +293,7 @@ impl LocalTransport {
         response.is_ok_and(|it| decode_response::<GrantVoteResponse>(&it).unwrap().granted)
     }
 
-    async fn commit_first_batches(&self) {
+    pub(super) async fn commit_first_batches(&self) {
         self.append_to_first_voter(committed_append())
             .await
             .unwrap();

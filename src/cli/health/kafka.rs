@@ -50,7 +50,7 @@ enum Unchecked {
         "the log directories were not checked: that needs the permission Describe on the cluster"
     )]
     Denied,
-    #[error("the quorum was not checked: the node runs an earlier release")]
+    #[error("the quorum was not checked: the node runs Apache Kafka or an earlier release")]
     EarlierRelease,
 }
 
