@@ -28,6 +28,7 @@ pub mod load;
 pub mod log_dirs;
 pub mod metrics;
 pub mod network;
+pub mod page;
 pub mod ports;
 pub mod probes;
 pub mod process;

@@ -12,10 +12,11 @@ use protocol_tests::BrokerKind;
 use protocol_tests::broker::{binary, free_port, without_kafka_variables};
 use protocol_tests::cluster::{Cluster, Roles, STEADY_QUORUM};
 use protocol_tests::log_dirs::utf8;
+use protocol_tests::page::Block;
 use protocol_tests::process::RunningProgram;
 use protocol_tests::wait::{LIMIT, pause};
 
-use super::page::{self, Block};
+use super::page::{self, PAGE};
 
 /// The failure of a node during the next command that contains a text.
 pub(super) struct Failure {
@@ -123,7 +124,7 @@ impl Machines {
     pub(super) fn run(&mut self, id: i32, block: Block) -> String {
         self.used_blocks.insert(block);
         let mut output = String::new();
-        for line in page::commands(block) {
+        for line in PAGE.commands(block) {
             let start = Instant::now();
             output = self.run_line(id, line);
             println!("host{id}, {:.1?}: {line}", start.elapsed());

@@ -6,7 +6,7 @@ use protocol_tests::cluster::Roles;
 use protocol_tests::skip_unless_barnabas;
 
 use super::machines::Machines;
-use super::page;
+use super::page::PAGE;
 
 #[test]
 fn one_cluster_goes_through_every_block_of_commands() {
@@ -61,7 +61,7 @@ fn one_cluster_goes_through_every_block_of_commands() {
     // This writes the options without the list of voters.
     machines.restart_node(6, Roles::Controller);
 
-    let mut unused = page::all_blocks();
+    let mut unused = PAGE.all_blocks();
     unused.retain(|block| !machines.used_blocks.contains(block));
     assert_eq!(unused, []);
 }

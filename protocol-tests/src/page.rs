@@ -1,0 +1,43 @@
+//! The blocks of code in a page of the manual, which tests run.
+
+use std::fs;
+use std::path::Path;
+
+/// The block of commands with this index below a heading.
+pub type Block = (&'static str, usize);
+
+#[derive(Clone, Copy)]
+pub struct Page(&'static str);
+
+impl Page {
+    /// Reads a file of `docs`.
+    pub fn read(name: &str) -> Self {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs").join(name);
+        Self(fs::read_to_string(path).expect("the page exists").leak())
+    }
+
+    fn sections(self) -> impl Iterator<Item = (&'static str, Self)> {
+        let sections = self.0.split("\n## ").skip(1);
+        let sections = sections.filter_map(|section| section.split_once('\n'));
+        sections.map(|(heading, text)| (heading, Self(text)))
+    }
+
+    /// The text of each block in a language.
+    pub fn blocks_in(self, language: &str) -> Vec<&'static str> {
+        let blocks = self.0.split("```").skip(1).step_by(2);
+        let blocks = blocks.filter_map(|it| it.strip_prefix(language)?.strip_prefix('\n'));
+        blocks.collect()
+    }
+
+    pub fn all_blocks(self) -> Vec<Block> {
+        let of_section = |(heading, text): (&'static str, Self)| {
+            (0..text.blocks_in("sh").len()).map(move |at| (heading, at))
+        };
+        self.sections().flat_map(of_section).collect()
+    }
+
+    pub fn commands(self, (heading, index): Block) -> impl Iterator<Item = &'static str> {
+        let (_, text) = self.sections().find(|it| it.0 == heading).expect(heading);
+        text.blocks_in("sh")[index].lines()
+    }
+}
