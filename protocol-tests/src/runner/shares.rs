@@ -14,6 +14,8 @@ const SHARES: &[(&str, Share)] = &[
     ("three_nodes_take_a_record_within_150_ms", Share::WholeMachine),
     ("a_week_passes_in_under_a_second", Share::WholeMachine),
     ("compacted_logs_are_the_same_as_with_kafka", Share::OneCore),
+    ("clusters_move_under_load", Share::OneCore),
+    ("controllers_keep_committed_records", Share::None),
     ("unit::sim::seeds", Share::OneCore),
     ("a_java_group_migrates_back_to_the_classic_protocol", Share::OneCore),
     ("a_java_group_migrates_to_the_consumer_protocol", Share::OneCore),

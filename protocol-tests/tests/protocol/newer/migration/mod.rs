@@ -1,0 +1,5 @@
+//! The move from Apache Kafka and back, by the commands of `docs/migration.md`.
+
+mod clusters_move_under_load;
+mod controllers_keep_committed_records;
+mod operator;
