@@ -12,7 +12,9 @@ pub struct Page(&'static str);
 impl Page {
     /// Reads a file of `docs`.
     pub fn read(name: &str) -> Self {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs").join(name);
+        let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("../docs")
+            .join(name);
         Self(fs::read_to_string(path).expect("the page exists").leak())
     }
 

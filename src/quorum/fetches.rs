@@ -42,13 +42,16 @@ impl QuorumView {
 
     /// Whether the sender of a fetch is a voter that runs Apache Kafka.
     pub(crate) fn is_kafka_voter(&self, id: NodeId, directory: DirectoryId) -> bool {
-        self.shared.kafka_voters.contains(id) && self.shared.voters.borrow().is_listed(id, directory)
+        self.shared.kafka_voters.contains(id)
+            && self.shared.voters.borrow().is_listed(id, directory)
     }
 
     /// Whether this node has won the election of `epoch`. It is published as leader only after a
     /// commit, which may need the fetches of voters that run Apache Kafka.
     pub(crate) fn is_elected_in(&self, epoch: i32) -> bool {
-        self.voter.as_ref().is_some_and(|it| it.led_epoch() == Some(epoch))
+        self.voter
+            .as_ref()
+            .is_some_and(|it| it.led_epoch() == Some(epoch))
     }
 
     /// Watches the end of the log of a leader, including the records that are not committed.
@@ -65,7 +68,8 @@ impl QuorumView {
         (offset, last_epoch): (i64, i32),
         bytes_max: i32,
     ) -> Result<Option<FetchedLog>, Fault> {
-        let is_leader = || self.is_elected_in(epoch) && self.shared.log.lock().last_epoch() == epoch;
+        let is_leader =
+            || self.is_elected_in(epoch) && self.shared.log.lock().last_epoch() == epoch;
         if !is_leader() {
             return Ok(None);
         }
@@ -82,7 +86,11 @@ impl QuorumView {
         }
         if matches!(fetched, FetchedLog::Records(_)) {
             let time = clock::now();
-            let fetch = VoterFetch { epoch, offset, time };
+            let fetch = VoterFetch {
+                epoch,
+                offset,
+                time,
+            };
             self.shared.kafka_voters.record_fetch(voter, fetch);
         }
         Ok(Some(fetched))

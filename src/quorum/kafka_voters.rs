@@ -59,8 +59,12 @@ impl KafkaVoters {
 
     /// Forgets a voter that runs Barnabas or was removed.
     pub(super) fn remove(&self, voter: NodeId) {
-        if self.epochs.send_if_modified(|it| it.remove(&voter).is_some()) {
-            self.fetches.send_modify(|it| it.retain(|id, _| *id != voter));
+        if self
+            .epochs
+            .send_if_modified(|it| it.remove(&voter).is_some())
+        {
+            self.fetches
+                .send_modify(|it| it.retain(|id, _| *id != voter));
             info!("controller {voter} is no voter of Apache Kafka any more");
         }
     }
@@ -88,11 +92,21 @@ mod tests {
         let (voters, voter, time) = (KafkaVoters::default(), NodeId(2), clock::now());
         let (epoch, offset) = (4, 70);
         voters.insert(voter, epoch);
-        voters.record_fetch(voter, VoterFetch { epoch, offset, time });
+        voters.record_fetch(
+            voter,
+            VoterFetch {
+                epoch,
+                offset,
+                time,
+            },
+        );
         assert_eq!(voters.fetched_offset(voter, 4, time), Some(70));
         assert_eq!(voters.fetched_offset(voter, 5, time), None);
         assert_eq!(voters.fetched_offset(NodeId(3), 4, time), None);
-        assert_eq!(voters.fetched_offset(voter, 4, time + FETCH_INTERVAL_MAX), None);
+        assert_eq!(
+            voters.fetched_offset(voter, 4, time + FETCH_INTERVAL_MAX),
+            None
+        );
         voters.remove(voter);
         assert_eq!(voters.fetched_offset(voter, 4, time), None);
         assert_eq!(voters.newest_epoch(), 0);

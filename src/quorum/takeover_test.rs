@@ -57,14 +57,17 @@ impl History {
         let (dir, voters) = (data_dir.join(PARTITION_DIR), [1, 2, 3].map(NodeId));
         Disk.create_dir_all(&dir).unwrap();
         let segment = dir.join(file_name(self.end_of(deleted).end_offset, "log"));
-        Disk.write_atomically(&segment, &self.bytes(deleted..self.0.len())).unwrap();
+        Disk.write_atomically(&segment, &self.bytes(deleted..self.0.len()))
+            .unwrap();
         if in_snapshot > 0 {
             let header = SnapshotHeader {
                 last_timestamp: 0,
                 voters: SnapshotContent::default().voter_info(&voters),
                 metadata_version: MetadataVersion::NEWEST,
             };
-            let records = self.0[..in_snapshot].iter().flat_map(|(_, records)| records);
+            let records = self.0[..in_snapshot]
+                .iter()
+                .flat_map(|(_, records)| records);
             let records: Vec<Record> = records.cloned().collect();
             snapshot::write(Disk, &dir, self.end_of(in_snapshot), &header, &records, 0).unwrap();
         }
@@ -112,8 +115,16 @@ async fn check_voters(voters: &LocalTransport, committed: usize) -> i32 {
         let reached = images.wait_for(|it| it.end_offset >= end);
         let reached = clock::timeout(Duration::from_secs(60), reached).await;
         let image = reached.expect("every voter follows").unwrap().image.clone();
-        let is_set = |name: &str| image.configs.option_value(&Resource::all_brokers(), name).is_some();
-        assert!((0..committed).all(|number| is_set(&format!("option-{number}"))), "voter {id}");
+        let is_set = |name: &str| {
+            image
+                .configs
+                .option_value(&Resource::all_brokers(), name)
+                .is_some()
+        };
+        assert!(
+            (0..committed).all(|number| is_set(&format!("option-{number}"))),
+            "voter {id}"
+        );
         assert!(!is_set("lost"), "voter {id}");
     }
     leader
@@ -146,7 +157,11 @@ async fn a_vote_depends_on_the_offset_and_not_on_the_index() {
     voters.commit_first_batches().await;
     // openraft refuses every vote for a millisecond after an append.
     clock::sleep(Duration::from_millis(5)).await;
-    let last = |index, end_offset| EntryPosition { index, end_offset, ..second_batch() };
+    let last = |index, end_offset| EntryPosition {
+        index,
+        end_offset,
+        ..second_batch()
+    };
     assert!(!voters.gets_vote(2, last(900, 1)).await);
     assert!(voters.gets_vote(2, last(0, 2)).await);
     voters.stop(1).await;
@@ -158,18 +173,34 @@ async fn a_commit_of_the_leader_covers_no_batch_that_only_this_voter_has() {
     voters.start_first_voter(dir.path(), 0, 0).await;
     voters.append_to_first_voter(first_append()).await.unwrap();
     // The next leader shares only the first batch, and has committed two others.
-    let position = |index, epoch, end_offset| EntryPosition { index, epoch, end_offset };
+    let position = |index, epoch, end_offset| EntryPosition {
+        index,
+        epoch,
+        end_offset,
+    };
     let mut request = AppendBatchesRequest {
         before: position(70, 1, 1),
         committed: position(72, 2, 3),
         ..AppendBatchesRequest::default()
     };
     (request.vote.epoch, request.vote.leader) = (2, 3);
-    assert_eq!(voters.append_to_first_voter(request.clone()).await.unwrap().outcome, 0);
+    assert_eq!(
+        voters
+            .append_to_first_voter(request.clone())
+            .await
+            .unwrap()
+            .outcome,
+        0
+    );
     let mut history = History::default();
-    [1, 2, 2].into_iter().for_each(|epoch| history.push(epoch, "kept", 1));
+    [1, 2, 2]
+        .into_iter()
+        .for_each(|epoch| history.push(epoch, "kept", 1));
     request.batches = history.bytes(1..3).into();
-    assert_eq!(voters.append_to_first_voter(request).await.unwrap().outcome, 0);
+    assert_eq!(
+        voters.append_to_first_voter(request).await.unwrap().outcome,
+        0
+    );
     let mut high_watermark = voters.running.lock()[&1].high_watermark();
     high_watermark.wait_for(|end| *end == 3).await.unwrap();
     voters.stop(1).await;

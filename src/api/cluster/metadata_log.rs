@@ -150,7 +150,10 @@ async fn read_log_for_voter(
 ) -> Result<PartitionData, ErrorCode> {
     let (quorum, epoch) = (&ctx.node.quorum, wanted.current_leader_epoch);
     let (mut leadership, mut committed) = (quorum.leadership(), quorum.high_watermark());
-    let (mut log_end, end) = (quorum.log_end(), (wanted.fetch_offset, wanted.last_fetched_epoch));
+    let (mut log_end, end) = (
+        quorum.log_end(),
+        (wanted.fetch_offset, wanted.last_fetched_epoch),
+    );
     check_elected(ctx, epoch)?;
     let read = move |quorum: &QuorumView| {
         Ok((quorum.fetch_as_voter(voter, epoch, end, bytes_max)?, quorum.log_start_offset()))
@@ -159,7 +162,11 @@ async fn read_log_for_voter(
     let is_active = || check_leader(ctx, epoch).is_ok();
     let (mut fetched, mut log_start_offset) = read_from_disk(ctx, read).await?;
     if matches!(&fetched, Some(FetchedLog::Records(records)) if records.is_empty()) {
-        let known = if is_active() { wanted.high_watermark } else { i64::MAX };
+        let known = if is_active() {
+            wanted.high_watermark
+        } else {
+            i64::MAX
+        };
         tokio::select! {
             biased;
             _ = log_end.wait_for(|offset| *offset > wanted.fetch_offset) => {}
@@ -172,10 +179,16 @@ async fn read_log_for_voter(
     }
     // The offset of a later leader could cover records that differ from those of the voter.
     let (was_active, offset) = (is_active(), *committed.borrow());
-    let high_watermark = if was_active && is_active() { offset } else { -1 };
-    Ok(partition_with(fetched.ok_or(ErrorCode::NotLeaderOrFollower)?)
-        .with_high_watermark(high_watermark)
-        .with_log_start_offset(log_start_offset))
+    let high_watermark = if was_active && is_active() {
+        offset
+    } else {
+        -1
+    };
+    Ok(
+        partition_with(fetched.ok_or(ErrorCode::NotLeaderOrFollower)?)
+            .with_high_watermark(high_watermark)
+            .with_log_start_offset(log_start_offset),
+    )
 }
 
 fn partition_with(fetched: FetchedLog) -> PartitionData {

@@ -116,15 +116,8 @@ impl VoterRole {
     }
 
     /// Ends the leadership of this voter by entering the epoch after `epoch`, unless it leads in a later one.
-    pub(crate) fn order_resignation(
-        &mut self,
-        epoch: i32,
-        cause: ResignationCause,
-    ) {
-        self.ordered_resignation = Some(ElectionAction::Resign {
-            epoch,
-            cause,
-        });
+    pub(crate) fn order_resignation(&mut self, epoch: i32, cause: ResignationCause) {
+        self.ordered_resignation = Some(ElectionAction::Resign { epoch, cause });
     }
 
     /// Gives the candidate that got this voter's vote the time to become leader.

@@ -9,7 +9,9 @@ use bytes::Bytes;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use kafka_protocol::messages::fetch_response::{NodeEndpoint, PartitionData};
 use kafka_protocol::messages::fetch_snapshot_request::{self, PartitionSnapshot, TopicSnapshot};
-use kafka_protocol::messages::{BrokerId, FetchRequest, FetchSnapshotRequest, TopicName, VoteRequest};
+use kafka_protocol::messages::{
+    BrokerId, FetchRequest, FetchSnapshotRequest, TopicName, VoteRequest,
+};
 use kafka_protocol::protocol::{Encodable, StrBytes};
 use tracing::warn;
 

@@ -164,7 +164,9 @@ impl RaftCopy {
     ) -> Result<Option<&'a LeaderLog>, FetchInterruption> {
         let reason = match &source.log {
             // openraft would take a vote for this node as its own leadership.
-            _ if source.leader == self.shared.settings.node_id.0 => "it has the node.id of this one",
+            _ if source.leader == self.shared.settings.node_id.0 => {
+                "it has the node.id of this one"
+            }
             None if source.is_apache_kafka => return Ok(None),
             None => "it runs an earlier release",
             Some(log) if log.kraft_version == 0 && self.shared.is_voter() => {
@@ -268,7 +270,9 @@ impl LogCopy for RaftCopy {
     }
 
     fn follow(&mut self, leadership: LeaderAndEpoch, address: Option<HostAndPort>) {
-        let lost = self.following.take_if(|(it, _)| Some(*it) != leadership.leader);
+        let lost = self
+            .following
+            .take_if(|(it, _)| Some(*it) != leadership.leader);
         // The end of the fetches stands for the closed connection of a leader of Barnabas.
         if lost.is_some_and(|(leader, _)| *self.shared.live_leader.borrow() == Some(leader)) {
             self.elections.forget_leader();
@@ -287,7 +291,10 @@ impl LogCopy for RaftCopy {
         batches: &[Batch<'_>],
     ) -> Result<(), FetchInterruption> {
         let (log, before) = (self.leader_log(source)?, self.last_fetched());
-        let (mut end, mut committed) = (before.end(), self.last_before(before.end().min(source.high_watermark)));
+        let (mut end, mut committed) = (
+            before.end(),
+            self.last_before(before.end().min(source.high_watermark)),
+        );
         for (batch, index) in batches.iter().zip(before.index + 1..) {
             end = batch.header.next_offset();
             if end <= source.high_watermark {

@@ -25,9 +25,9 @@ use crate::quorum::rpc::fragments::{Reassembled, Reassembly};
 use crate::quorum::rpc::peers::Peers;
 use crate::quorum::rpc::rejection::{RejectedRequest, RejectionLog};
 use crate::quorum::rpc::wire::{
-    self, AppendBatchesRequest, AppendBatchesResponse, EntryPosition, FragmentRequest, FragmentResponse,
-    GrantVoteRequest, GrantVoteResponse, InstallSnapshotRequest, PreVoteRequest, RequestHeader,
-    VoteState, VoterRequest,
+    self, AppendBatchesRequest, AppendBatchesResponse, EntryPosition, FragmentRequest,
+    FragmentResponse, GrantVoteRequest, GrantVoteResponse, InstallSnapshotRequest, PreVoteRequest,
+    RequestHeader, VoteState, VoterRequest,
 };
 use crate::quorum::shared::Shared;
 use crate::quorum::storage::control;

@@ -89,7 +89,11 @@ impl KafkaVoter<'_> {
         }
         Ok(PreVoteResponse {
             granted: response.vote_granted,
-            leader: if response.vote_granted { -1 } else { response.leader_id.0 },
+            leader: if response.vote_granted {
+                -1
+            } else {
+                response.leader_id.0
+            },
             epoch: response.leader_epoch,
             ..PreVoteResponse::default()
         })
@@ -100,7 +104,9 @@ impl KafkaVoter<'_> {
             epoch: request.last.epoch.max(0),
             offset: request.last.end_offset.max(0),
         };
-        let response = self.ask_for_vote(request.vote.epoch, log_end, false).await?;
+        let response = self
+            .ask_for_vote(request.vote.epoch, log_end, false)
+            .await?;
         Ok(GrantVoteResponse {
             granted: response.vote_granted,
             vote: match response.vote_granted {

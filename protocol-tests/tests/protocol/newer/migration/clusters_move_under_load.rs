@@ -25,7 +25,10 @@ const MODULES: &str = "org.apache.kafka.common.security";
 const OPTIONS: &[(&str, &str)] = &[
     AUTHORIZER,
     ("super.users", "User:node"),
-    ("listener.security.protocol.map", "CLIENTS:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT"),
+    (
+        "listener.security.protocol.map",
+        "CLIENTS:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
+    ),
     ("inter.broker.listener.name", "CLIENTS"),
     ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256"),
     ("listener.name.controller.sasl.enabled.mechanisms", "PLAIN"),
@@ -42,7 +45,11 @@ const OPTIONS: &[(&str, &str)] = &[
 fn three_nodes_of_kafka_4_4_move_and_return() {
     skip_unless_barnabas!();
     KafkaRelease::V4_4.select();
-    move_and_return(&[Roles::Both; 3], Discovery::InitialControllers, &[STEADY_QUORUM]);
+    move_and_return(
+        &[Roles::Both; 3],
+        Discovery::InitialControllers,
+        &[STEADY_QUORUM],
+    );
 }
 
 #[test]
@@ -51,8 +58,16 @@ fn changes_of_the_metadata_pause_briefly_in_each_kind_of_cluster() {
     skip_unless_barnabas!();
     let separate = [[Roles::Broker; 3], [Roles::Controller; 3]].concat();
     for (release, roles, discovery) in [
-        (KafkaRelease::V4_4, &[Roles::Both; 3][..], Discovery::InitialControllers),
-        (KafkaRelease::V4_1, &[Roles::Both; 3][..], Discovery::StaticVoters),
+        (
+            KafkaRelease::V4_4,
+            &[Roles::Both; 3][..],
+            Discovery::InitialControllers,
+        ),
+        (
+            KafkaRelease::V4_1,
+            &[Roles::Both; 3][..],
+            Discovery::StaticVoters,
+        ),
         (KafkaRelease::V4_4, &separate[..], Discovery::StaticVoters),
     ] {
         release.select();
@@ -76,7 +91,9 @@ fn move_and_return(roles: &[Roles], discovery: Discovery, options: &[(&str, &str
     }
     let sent = secured.finish();
     let lines = secured.load.lines_from(first_line);
-    let pauses = lines.iter().filter_map(|it| it.strip_prefix("changed ")?.parse().ok());
+    let pauses = lines
+        .iter()
+        .filter_map(|it| it.strip_prefix("changed ")?.parse().ok());
     let pause = Duration::from_millis(pauses.max().unwrap());
     println!("{sent} records were copied and read once; the metadata paused for up to {pause:?}");
     pause
@@ -98,7 +115,8 @@ impl SecuredCluster {
         let plain = format!(
             "{MODULES}.plain.PlainLoginModule required username=\"node\" password=\"n\" user_node=\"n\";"
         );
-        let scram = format!("{MODULES}.scram.ScramLoginModule required username=\"app\" password=\"a\";");
+        let scram =
+            format!("{MODULES}.scram.ScramLoginModule required username=\"app\" password=\"a\";");
         for (id, roles) in (1..).zip(roles) {
             let node = cluster.node_mut(id);
             let clients = format!("CLIENTS://{}", node.bootstrap());
@@ -128,23 +146,39 @@ impl SecuredCluster {
             path
         });
         for (tool, arguments) in [
-            ("configs", "--alter --entity-type users --entity-name app --add-config 'SCRAM-SHA-256=[password=a]'"),
-            ("acls", "--add --allow-principal User:app --operation All --resource-pattern-type prefixed \
-                      --topic app- --group app- --transactional-id app-"),
+            (
+                "configs",
+                "--alter --entity-type users --entity-name app --add-config 'SCRAM-SHA-256=[password=a]'",
+            ),
+            (
+                "acls",
+                "--add --allow-principal User:app --operation All --resource-pattern-type prefixed \
+                      --topic app- --group app- --transactional-id app-",
+            ),
             ("topics", "--create --topic secret"),
             ("topics", "--create --topic app-input --partitions 3"),
             ("topics", "--create --topic app-copies --partitions 3"),
         ] {
-            let line = format!("barnabas {tool} --bootstrap-server $BROKERS --command-config $ADMIN {arguments}");
+            let line = format!(
+                "barnabas {tool} --bootstrap-server $BROKERS --command-config $ADMIN {arguments}"
+            );
             run_line(&cluster, 1, &admin, &line);
         }
         for id in cluster.brokers() {
             // A broker that has the last topic also has the user and the ACLs.
-            let line = format!("until {} | grep app-copies; do sleep 0.1; done", list_topics(&cluster, id));
+            let line = format!(
+                "until {} | grep app-copies; do sleep 0.1; done",
+                list_topics(&cluster, id)
+            );
             run_line(&cluster, id, &app, &line);
         }
         let load = start_java_source_at("MovingLoad.java", &cluster.bootstrap(), &[utf8(&app)]);
-        let secured = Self { cluster, admin, app, load };
+        let secured = Self {
+            cluster,
+            admin,
+            app,
+            load,
+        };
         secured.wait_for_progress();
         secured
     }
@@ -171,7 +205,12 @@ impl SecuredCluster {
         self.cluster.node(id).wait_until_ready();
         self.wait_for_progress();
         if self.cluster.brokers().contains(&id) {
-            let visible = run_line(&self.cluster, id, &self.app, &list_topics(&self.cluster, id));
+            let visible = run_line(
+                &self.cluster,
+                id,
+                &self.app,
+                &list_topics(&self.cluster, id),
+            );
             assert_eq!(visible, "app-copies\napp-input\n");
         }
     }
@@ -198,16 +237,21 @@ impl SecuredCluster {
     /// Ends the producer, checks that the readers get each number once and in order, and returns their count.
     fn finish(&mut self) -> usize {
         self.load.write_line("stop");
-        let sent = self.load.wait_for_line(0, |line| line.starts_with("sent "), LIMIT);
+        let sent = self
+            .load
+            .wait_for_line(0, |line| line.starts_with("sent "), LIMIT);
         let sent: usize = sent["sent ".len()..].parse().unwrap();
         for partition in 0..PARTITIONS {
             let prefix = format!("got {partition} ");
             let last = format!("{prefix}{}", sent - PARTITIONS + partition);
-            self.load.wait_for_line(0, |line| line == last || line.starts_with("error "), LIMIT);
+            self.load
+                .wait_for_line(0, |line| line == last || line.starts_with("error "), LIMIT);
             self.check_no_error();
             let mut got = self.load.lines();
             got.retain(|line| line.starts_with(&prefix));
-            let expected = (partition..sent).step_by(PARTITIONS).map(|it| format!("{prefix}{it}"));
+            let expected = (partition..sent)
+                .step_by(PARTITIONS)
+                .map(|it| format!("{prefix}{it}"));
             assert_eq!(got, Vec::from_iter(expected));
         }
         sent

@@ -72,7 +72,10 @@ fn replace_together(discovery: Discovery) {
     }
     quorum.serve_clients(1);
     run_block(&mut quorum.cluster, 1, no_client, START_CONTROLLER);
-    quorum.cluster.node(1).wait_for_log("the quorum has no leader");
+    quorum
+        .cluster
+        .node(1)
+        .wait_for_log("the quorum has no leader");
     run_block(&mut quorum.cluster, 3, no_client, START_CONTROLLER);
     assert_eq!(quorum.cluster.active_controller(), 3);
     quorum.create_topics(5);
@@ -131,11 +134,20 @@ impl Quorum {
             let mut names = quorum.metadata_files(id).into_iter();
             names.any(|it| it.ends_with(".checkpoint") && !it.starts_with(&FIRST_SEGMENT[..20]))
         };
-        quorum.cluster.wait_until("the controllers have snapshots", || has_snapshot(1) && has_snapshot(2));
+        quorum
+            .cluster
+            .wait_until("the controllers have snapshots", || {
+                has_snapshot(1) && has_snapshot(2)
+            });
         quorum.cluster.restart(3);
         quorum.create_topics(1);
         quorum.cluster.wait_until_voters_have_the_log();
-        let starts_at_0 = |id| quorum.metadata_files(id).iter().any(|it| it == FIRST_SEGMENT);
+        let starts_at_0 = |id| {
+            quorum
+                .metadata_files(id)
+                .iter()
+                .any(|it| it == FIRST_SEGMENT)
+        };
         assert_eq!([1, 3].map(starts_at_0), [true, false]);
         quorum
     }
@@ -150,7 +162,8 @@ impl Quorum {
             let request = create_topics(&format!("topic-{number}"), 1);
             self.cluster.wait_until("a topic is created", || {
                 let response = self.cluster.try_call(BROKER, 7, &request);
-                response.is_some_and(|it| [0, TOPIC_ALREADY_EXISTS].contains(&it.topics[0].error_code))
+                response
+                    .is_some_and(|it| [0, TOPIC_ALREADY_EXISTS].contains(&it.topics[0].error_code))
             });
         }
         self.topics += count;
@@ -160,7 +173,10 @@ impl Quorum {
     #[track_caller]
     fn serve_clients(&self, offset: i64) {
         self.cluster.write("orders", &["order"]);
-        assert_eq!(self.cluster.connect(BROKER).fetch("orders", offset)[0].0, offset);
+        assert_eq!(
+            self.cluster.connect(BROKER).fetch("orders", offset)[0].0,
+            offset
+        );
         self.cluster.commit("readers", "orders", offset + 1);
         assert_eq!(self.cluster.committed("readers", "orders"), offset + 1);
     }

@@ -26,7 +26,11 @@ pub(super) fn run_block(cluster: &mut Cluster, id: i32, admin: &Path, block: Blo
     let mut output = String::new();
     for line in Page::read("migration.md").commands(block) {
         println!("node {id}: {line}");
-        let kind = if line.ends_with(" kafka") { ApacheKafka } else { Barnabas };
+        let kind = if line.ends_with(" kafka") {
+            ApacheKafka
+        } else {
+            Barnabas
+        };
         if line.starts_with("systemctl disable --now ") {
             assert_eq!(cluster.node(id).kind(), kind);
             cluster.stop(id);
@@ -46,10 +50,15 @@ pub(super) fn run_line(cluster: &Cluster, id: i32, admin: &Path, line: &str) -> 
     let script = line.replace("barnabas ", "$BARNABAS ");
     without_kafka_variables(shell.args(["-euo", "pipefail", "-c", &script]))
         .env("BARNABAS", binary())
-        .env("CONFIG", cluster.node(id).directory().join("server.properties"))
+        .env(
+            "CONFIG",
+            cluster.node(id).directory().join("server.properties"),
+        )
         .env("BROKERS", cluster.bootstrap())
         .env("ADMIN", admin);
-    run(line, &mut shell, b"", 2 * LIMIT).expect_success().text()
+    run(line, &mut shell, b"", 2 * LIMIT)
+        .expect_success()
+        .text()
 }
 
 #[test]
