@@ -1,5 +1,8 @@
 //! Barnabas: a Kafka broker in one small binary.
 
+// The proof that a future is `Send` descends from an HTTP handler through the client and its login.
+#![recursion_limit = "256"]
+
 mod api;
 mod base;
 mod cli;
