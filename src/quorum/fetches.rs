@@ -32,7 +32,12 @@ pub(crate) enum FetchedLog {
 impl QuorumView {
     /// Continues the log of an observer that ends at `offset` with a batch of `last_epoch`
     /// (ReplicatedLog.validateOffsetAndEpoch). This waits for the disk.
-    pub(crate) fn fetch(&self, offset: i64, last_epoch: i32, bytes_max: i32) -> Result<FetchedLog, Fault> {
+    pub(crate) fn fetch(
+        &self,
+        offset: i64,
+        last_epoch: i32,
+        bytes_max: i32,
+    ) -> Result<FetchedLog, Fault> {
         if let Some(instead) = self.snapshot_or_divergence(offset, last_epoch)? {
             return Ok(instead);
         }

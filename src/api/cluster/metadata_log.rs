@@ -156,7 +156,10 @@ async fn read_log_for_voter(
     );
     check_elected(ctx, epoch)?;
     let read = move |quorum: &QuorumView| {
-        Ok((quorum.fetch_as_voter(voter, epoch, end, bytes_max)?, quorum.log_start_offset()))
+        Ok((
+            quorum.fetch_as_voter(voter, epoch, end, bytes_max)?,
+            quorum.log_start_offset(),
+        ))
     };
     // The high watermark of a new leader may be below that of the voter, which would end Kafka.
     let is_active = || check_leader(ctx, epoch).is_ok();
