@@ -384,7 +384,7 @@ fn original_requests(served: &BTreeMap<i16, (i16, i16)>) -> OriginalRequests {
     }
     for (key, version, frame, _) in recorded_requests() {
         let mut body = Bytes::from(frame);
-        // The crate does not know the two APIs of streams groups, which are disabled by default.
+        // The crate does not know the APIs of streams groups, whose requests are added above.
         let Ok(api) = ApiKey::try_from(key) else {
             continue;
         };

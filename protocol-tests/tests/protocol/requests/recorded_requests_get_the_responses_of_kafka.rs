@@ -48,10 +48,14 @@ const ON_PURPOSE: &[(&str, &str)] = &[
         "frame-closed/OffsetCommit v10 unstable",
         "version 10 is stable from Kafka 4.2 on",
     ),
+    (
+        "frame-closed/StreamsGroupHeartbeat v0 unstable",
+        "streams groups are stable from Kafka 4.2 on",
+    ),
 ];
 
 /// The number of probes that Barnabas matches.
-const MATCHES: usize = 1038;
+const MATCHES: usize = 1037;
 
 /// The scenarios that race with short timeouts or pauses in the recording, which a stall can outlast.
 const TIMED: &[&str] = &[
