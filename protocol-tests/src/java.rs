@@ -4,6 +4,7 @@
 //! `protocol-tests/java` are compiled once, and classes are mapped from the class-data archive that
 //! `scripts/install-test-tools` makes of each release.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
@@ -82,6 +83,7 @@ fn virtual_machine(
     // The archive is valid for class paths that begin with the jars.
     let mut class_path = release.jars().join("*").into_os_string();
     if let Some(classes) = classes {
+        class_path = libraries_of_programs(release);
         class_path.push(":");
         class_path.push(classes);
     }
@@ -92,6 +94,16 @@ fn virtual_machine(
         .arg("-cp")
         .arg(class_path);
     command
+}
+
+/// The jars of a release, followed by Kafka Streams where these do not include it.
+fn libraries_of_programs(release: KafkaRelease) -> OsString {
+    let mut class_path = release.jars().join("*").into_os_string();
+    if release == KafkaRelease::V4_4 {
+        class_path.push(":");
+        class_path.push(tools_dir().join("streams-4.4/*"));
+    }
+    class_path
 }
 
 /// Returns the directory with the classes of all programs, or for a release other than the baseline
@@ -123,7 +135,7 @@ fn compiled_programs(release: KafkaRelease, file: &str) -> PathBuf {
         let unfinished = tempfile::tempdir_in(&parent).expect("a temporary directory");
         let mut javac = Command::new("javac");
         javac.args(["-proc:none", "-J-XX:TieredStopAtLevel=1", "-cp"]);
-        javac.arg(release.jars().join("*"));
+        javac.arg(libraries_of_programs(release));
         javac.arg("-d").arg(unfinished.path());
         for source in &sources {
             let text = fs::read_to_string(source).expect("it can be read");
