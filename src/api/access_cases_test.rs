@@ -41,6 +41,8 @@ use crate::base::{LeaderEpoch, TopicId};
 use crate::coordinator::share_state::{
     DeleteState, InitializeState, ReadState, ReadSummary, SharePartitionKey, StateCall, WriteState,
 };
+use crate::protocol::newer::log_dirs::DescribeLogDirsRequest;
+use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
 use crate::protocol::error::ErrorCode::{
     self, ClusterAuthorizationFailed, DelegationTokenAuthorizationFailed, GroupAuthorizationFailed,
     TopicAuthorizationFailed, TransactionalIdAuthorizationFailed,

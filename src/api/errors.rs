@@ -50,6 +50,7 @@ pub(super) fn dir_move_error(fault: DirMoveFault) -> ErrorCode {
         DirMoveFault::NameTooLong => ErrorCode::InvalidTopicException,
         DirMoveFault::UnknownDir => ErrorCode::LogDirNotFound,
         DirMoveFault::Offline | DirMoveFault::NotStarted => ErrorCode::KafkaStorageError,
+        DirMoveFault::Cordoned => ErrorCode::InvalidReplicaAssignment,
         DirMoveFault::NoReplica => ErrorCode::ReplicaNotAvailable,
         DirMoveFault::UnknownPartition => ErrorCode::UnknownTopicOrPartition,
     }
@@ -232,6 +233,7 @@ mod tests {
             (DirMoveFault::NameTooLong, "INVALID_TOPIC_EXCEPTION"),
             (DirMoveFault::UnknownDir, "LOG_DIR_NOT_FOUND"),
             (DirMoveFault::Offline, "KAFKA_STORAGE_ERROR"),
+            (DirMoveFault::Cordoned, "INVALID_REPLICA_ASSIGNMENT"),
             (DirMoveFault::NoReplica, "REPLICA_NOT_AVAILABLE"),
             (DirMoveFault::UnknownPartition, "UNKNOWN_TOPIC_OR_PARTITION"),
             (DirMoveFault::NotStarted, "KAFKA_STORAGE_ERROR"),

@@ -2,8 +2,7 @@
 
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AllocateProducerIdsRequest, AlterPartitionRequest,
-    AlterShareGroupOffsetsRequest, AssignReplicasToDirsRequest, BrokerHeartbeatRequest,
-    BrokerRegistrationRequest, ConsumerGroupHeartbeatRequest, ControllerRegistrationRequest,
+    AlterShareGroupOffsetsRequest, AssignReplicasToDirsRequest, BrokerRegistrationRequest, ConsumerGroupHeartbeatRequest, ControllerRegistrationRequest,
     DeleteShareGroupOffsetsRequest, DescribeAclsRequest, DescribeClusterRequest,
     DescribeDelegationTokenRequest, EndTxnRequest, EnvelopeRequest, ExpireDelegationTokenRequest,
     FetchSnapshotRequest, GetTelemetrySubscriptionsRequest, HeartbeatRequest, LeaveGroupRequest,
@@ -38,7 +37,6 @@ refusals! {
     AlterPartitionRequest;
     AlterShareGroupOffsetsRequest with error_message;
     AssignReplicasToDirsRequest;
-    BrokerHeartbeatRequest;
     BrokerRegistrationRequest;
     ConsumerGroupHeartbeatRequest with specific_error_message;
     ControllerRegistrationRequest with error_message;

@@ -3,6 +3,8 @@
 // The imports by name replace the responses of which the crate lacks a version.
 use kafka_protocol::messages::*;
 
+use crate::protocol::newer::log_dirs::DescribeLogDirsResponse;
+use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatResponse;
 use crate::protocol::fetch::FetchResponseFrame;
 use crate::protocol::newer::add_voter::AddRaftVoterResponse;
 use crate::protocol::newer::api_versions::ApiVersionsResponse;

@@ -6,14 +6,12 @@ use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AllocateProducerIdsRequest,
     AlterClientQuotasRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest,
     AlterPartitionRequest, AlterReplicaLogDirsRequest, AlterShareGroupOffsetsRequest,
-    AlterUserScramCredentialsRequest, AssignReplicasToDirsRequest, BrokerHeartbeatRequest,
-    BrokerRegistrationRequest, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest,
+    AlterUserScramCredentialsRequest, AssignReplicasToDirsRequest, BrokerRegistrationRequest, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest,
     ControllerRegistrationRequest, CreateAclsRequest, CreateDelegationTokenRequest,
     CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteRecordsRequest,
     DeleteShareGroupOffsetsRequest, DeleteTopicsRequest, DescribeAclsRequest,
     DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest,
-    DescribeDelegationTokenRequest, DescribeGroupsRequest, DescribeLogDirsRequest,
-    DescribeProducersRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest,
+    DescribeDelegationTokenRequest, DescribeGroupsRequest, DescribeProducersRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest,
     DescribeTransactionsRequest, DescribeUserScramCredentialsRequest, ElectLeadersRequest,
     EndTxnRequest, EnvelopeRequest, EnvelopeResponse, ExpireDelegationTokenRequest, FetchRequest,
     FetchSnapshotRequest, FindCoordinatorRequest, GetTelemetrySubscriptionsRequest,
@@ -41,6 +39,8 @@ use super::{
 use crate::coordinator::share_state::{
     DeleteState, InitializeState, ReadState, ReadSummary, WriteState,
 };
+use crate::protocol::newer::log_dirs::DescribeLogDirsRequest;
+use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
 use crate::protocol::error::Refusal;
 use crate::protocol::newer::add_voter::AddRaftVoterRequest;
 use crate::protocol::newer::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
@@ -208,7 +208,7 @@ apis! {
     DescribeConfigsRequest              32 [1..=4]                 Both; admin::configs::describe;
     AlterConfigsRequest                 33 [0..=2]                 Forwarded; admin::config_changes::forward_alter, admin::config_changes::alter;
     AlterReplicaLogDirsRequest          34 [1..=2]                 Broker; admin::log_dirs::alter;
-    DescribeLogDirsRequest              35 [1..=4]                 Broker; admin::log_dirs::describe;
+    DescribeLogDirsRequest              35 [1..=5]                 Broker; admin::log_dirs::describe;
     SaslAuthenticateRequest             36 [0..=2]                 Both; security::sasl::authenticate;
     CreatePartitionsRequest             37 [0..=3]                 Forwarded; forward::forward_timed::<CreatePartitionsRequest>, admin::topics::create_partitions;
     CreateDelegationTokenRequest        38 [1..=3]                  Forwarded; security::tokens::forward_create, security::tokens::create;
@@ -233,7 +233,7 @@ apis! {
     DescribeClusterRequest              60 [0..=2]                 Both; cluster::metadata::describe_cluster;
     DescribeProducersRequest            61 [0..=0]                 Broker; transactions::producers::describe_producers;
     BrokerRegistrationRequest           62 [0..=4]                 Controller; cluster::registration::register_broker;
-    BrokerHeartbeatRequest              63 [0..=1]                 Controller; cluster::registration::heartbeat;
+    BrokerHeartbeatRequest              63 [0..=2]                 Controller; cluster::registration::heartbeat;
     UnregisterBrokerRequest             64 [0..=0]                 Forwarded; cluster::quorum::unregister_broker;
     DescribeTransactionsRequest         65 [0..=0]                 Broker; transactions::listing::describe;
     ListTransactionsRequest             66 [0..=2]                 Broker; transactions::listing::list;

@@ -8,14 +8,13 @@ use kafka_protocol::messages::{
     AddOffsetsToTxnResponse, AddPartitionsToTxnResponse, AllocateProducerIdsResponse,
     AlterConfigsResponse, AlterPartitionReassignmentsResponse, AlterPartitionResponse,
     AlterReplicaLogDirsResponse, AlterShareGroupOffsetsResponse, AlterUserScramCredentialsResponse,
-    AssignReplicasToDirsResponse, BrokerHeartbeatResponse, BrokerRegistrationResponse,
+    AssignReplicasToDirsResponse, BrokerRegistrationResponse,
     ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatResponse, ControllerRegistrationResponse,
     CreateAclsResponse, CreateDelegationTokenResponse, CreatePartitionsResponse,
     CreateTopicsResponse, DeleteAclsResponse, DeleteRecordsResponse,
     DeleteShareGroupOffsetsResponse, DeleteTopicsResponse, DescribeAclsResponse,
     DescribeClientQuotasResponse, DescribeClusterResponse, DescribeConfigsResponse,
-    DescribeDelegationTokenResponse, DescribeGroupsResponse, DescribeLogDirsResponse,
-    DescribeProducersResponse, DescribeQuorumResponse, DescribeTopicPartitionsResponse,
+    DescribeDelegationTokenResponse, DescribeGroupsResponse, DescribeProducersResponse, DescribeQuorumResponse, DescribeTopicPartitionsResponse,
     DescribeTransactionsResponse, DescribeUserScramCredentialsResponse, ElectLeadersResponse,
     EndTxnResponse, EnvelopeResponse, ExpireDelegationTokenResponse, FetchResponse,
     FetchSnapshotResponse, FindCoordinatorResponse, GetTelemetrySubscriptionsResponse,
@@ -35,6 +34,8 @@ use tracing::debug;
 
 use super::summary::RequestSummary;
 use crate::os::clock;
+use crate::protocol::newer::log_dirs::DescribeLogDirsResponse;
+use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatResponse;
 use crate::protocol::fetch::FetchResponseFrame;
 use crate::protocol::newer::add_voter::AddRaftVoterResponse;
 use crate::protocol::newer::api_versions::ApiVersionsResponse;

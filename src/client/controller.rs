@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AlterPartitionRequest, AssignReplicasToDirsRequest,
-    BrokerHeartbeatRequest, BrokerRegistrationRequest, ControllerRegistrationRequest,
+    BrokerRegistrationRequest, ControllerRegistrationRequest,
     CreateTopicsRequest, DescribeAclsRequest, DescribeQuorumRequest, EnvelopeRequest,
     UpdateFeaturesRequest,
 };
@@ -23,6 +23,7 @@ use super::error::ClientError;
 use super::node::{HostAndPort, NodeConnector};
 use crate::base::{Backoff, LeaderEpoch, NodeId};
 use crate::os::clock;
+use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
 use crate::protocol::error::ErrorCode;
 
 /// The most connections of a channel. Further requests wait for one of them.

@@ -24,6 +24,7 @@
 //! - [`replica_selector`]: the classes that choose the replica for a consumer
 //! - [`roles`]: the roles of a node and its place in the cluster
 //! - [`consistency`]: conditions among several options, without which a node does not start
+//! - [`cordoned`]: the log directories that get no new replicas
 //! - [`listeners`]: the addresses of listeners and their security protocols
 //! - [`listener_options`]: reads them from the options of a node
 //! - [`tls`]: the options of TLS, of a listener or a client
@@ -49,6 +50,7 @@ pub(crate) mod broker_keys;
 mod broker_test;
 pub(crate) mod client_metrics;
 mod consistency;
+pub(crate) mod cordoned;
 pub(crate) mod describe;
 #[cfg(test)]
 mod describe_test;

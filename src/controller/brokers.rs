@@ -47,6 +47,7 @@ impl ControllerState {
             self.check_known_epoch(&request)?;
             records = self.remove_restarted_broker(&request);
         }
+        let is_new_process = same.is_none();
         let position = i64::try_from(records.len()).expect("records are counted in memory");
         let record = RegisterBrokerRecord {
             broker_id: id,
@@ -59,7 +60,7 @@ impl ControllerState {
             fenced: same.as_ref().is_none_or(|b| b.fenced),
             in_controlled_shutdown: same.as_ref().is_some_and(|b| b.in_controlled_shutdown),
             log_dirs: request.directories,
-            cordoned_log_dirs: None,
+            cordoned_log_dirs: same.and_then(|b| b.cordoned_directories.clone()),
         };
         if self.metadata_version() < MetadataVersion::DIRECTORIES {
             let directories = &mut self.deferred_registrations.directories;
@@ -67,7 +68,7 @@ impl ControllerState {
         }
         let reply = record.broker_epoch;
         self.sessions
-            .register_broker(id, record.fenced, same.is_none());
+            .register_broker(id, record.fenced, is_new_process);
         if request.known_broker_epoch.is_some() {
             // Another process that starts at the same moment must not replace this one before its
             // first heartbeat. Brokers of Apache Kafka get their session with that heartbeat.
@@ -296,6 +297,7 @@ impl ControllerState {
             records = self.leader_and_isr_updates(BrokerTransition::default(), waits);
         }
         records.extend(offline);
+        records.extend(self.cordoning_record(request));
         let written = i64::try_from(records.len()).expect("records are counted in memory");
         self.sessions
             .apply_heartbeat(request, next, now.end_offset + written - 1);

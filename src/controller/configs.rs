@@ -29,7 +29,9 @@ impl ControllerState {
         request: &IncrementalAlterConfigs,
     ) -> ControllerResult<ResultsByResource> {
         let decision = self.alter_resources(&request.resources, |resource, changes| {
-            self.change_configs(resource, changes)
+            let records = self.change_configs(resource, changes)?;
+            self.check_cordoning(resource, &records, request.is_forwarded)?;
+            Ok(records)
         })?;
         let mut decision = decision.without_records_if(request.validate_only);
         self.enable_dead_letters(&mut decision.records);
@@ -42,7 +44,9 @@ impl ControllerState {
         request: &AlterConfigs,
     ) -> ControllerResult<ResultsByResource> {
         let decision = self.alter_resources(&request.resources, |resource, options| {
-            self.replace_configs(resource, options)
+            let records = self.replace_configs(resource, options)?;
+            self.check_cordoning(resource, &records, request.is_forwarded)?;
+            Ok(records)
         })?;
         let mut decision = decision.without_records_if(request.validate_only);
         self.enable_dead_letters(&mut decision.records);

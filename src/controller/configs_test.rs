@@ -94,6 +94,7 @@ fn configs_are_changed_and_validated_like_in_kafka() {
         "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.",
     );
     let request = AlterConfigs {
+        is_forwarded: true,
         resources: vec![(t(), vec![config("retention.ms", "7")])],
         validate_only: false,
     };

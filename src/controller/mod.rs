@@ -17,6 +17,7 @@
 //! - `last_replicas`: the replicas that had all records when a partition lost its leader.
 //! - `reassign`: partition reassignments.
 //! - `directories`: replicas in log directories.
+//! - `cordoning`: log directories that get no new replicas.
 //! - `configs`: changes of dynamic configs.
 //! - `config_rules`: the interface that validates them.
 //! - `acls`: creating and deleting ACLs.
@@ -36,6 +37,9 @@ pub(crate) mod config_rules;
 pub(crate) mod configs;
 #[cfg(test)]
 mod configs_test;
+mod cordoning;
+#[cfg(test)]
+mod cordoning_test;
 #[cfg(test)]
 mod crashes_test;
 mod decision;

@@ -99,6 +99,8 @@ pub(crate) struct Heartbeat {
     pub(crate) want_fence: bool,
     pub(crate) want_shut_down: bool,
     pub(crate) offline_directories: Vec<DirectoryId>,
+    /// `None` if the broker does not report them.
+    pub(crate) cordoned_directories: Option<Vec<DirectoryId>>,
 }
 
 /// The proven end of a broker's process.
@@ -227,6 +229,8 @@ pub(crate) struct ProducerIdBlock {
 pub(crate) struct IncrementalAlterConfigs {
     pub(crate) resources: Vec<(Resource, Vec<ConfigChange>)>,
     pub(crate) validate_only: bool,
+    /// Whether a broker has checked the request.
+    pub(crate) is_forwarded: bool,
 }
 
 /// Replaces all configs of resources (AlterConfigs). Configs that are not listed are removed.
@@ -234,6 +238,8 @@ pub(crate) struct IncrementalAlterConfigs {
 pub(crate) struct AlterConfigs {
     pub(crate) resources: Vec<(Resource, NamedValues<String>)>,
     pub(crate) validate_only: bool,
+    /// Whether a broker has checked the request.
+    pub(crate) is_forwarded: bool,
 }
 
 /// A request to create ACLs. The reply has a result for each, in the same order.

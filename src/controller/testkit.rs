@@ -45,6 +45,7 @@ impl ConfigRules for TestConfigRules {
                 "cleanup.policy" | "min.insync.replicas" | "retention.ms"
             ) || name == "unclean.leader.election.enable"
                 || name == crate::config::share::DEAD_LETTER_TOPIC
+                || name == crate::config::cordoned::CORDONED_LOG_DIRS
         };
         let Some(name) = all.keys().find(|name| !known(name)) else {
             return Ok(());
@@ -223,6 +224,7 @@ impl TestCluster {
             want_fence: false,
             want_shut_down: false,
             offline_directories: Vec::new(),
+            cordoned_directories: None,
         }
     }
 
@@ -285,6 +287,7 @@ impl TestCluster {
         change: ConfigChange,
     ) -> Result<(), Refusal> {
         let request = IncrementalAlterConfigs {
+            is_forwarded: true,
             resources: vec![(resource, vec![change])],
             validate_only: false,
         };

@@ -9,7 +9,7 @@ use crate::machine::Now;
 use crate::metadata::image::configs::{DynamicOptions, Resource};
 use crate::metadata::image::topics::{LeaderRecovery, Partition};
 use crate::metadata::names;
-use crate::metadata::placement::{UsableBroker, place_replicas};
+use crate::metadata::placement::{UsableBroker, check_broker_count, place_replicas};
 use crate::metadata::record::{Record, RemoveTopicRecord, TopicRecord};
 use crate::protocol::error::{ErrorCode, Refusal};
 
@@ -160,6 +160,9 @@ impl ControllerState {
 
     fn place_partitions(&self, count: usize, factor: i16) -> Result<Vec<Partition>, Refusal> {
         let brokers = self.usable_brokers();
+        if let Ok(replicas @ 1..) = usize::try_from(factor) {
+            check_broker_count(&brokers, replicas, self.supports_cordoning())?;
+        }
         let below = |bound| (self.settings.random_below)(bound);
         let placed = place_replicas(&brokers, count, factor, &below)?;
         let new_partition = |replicas| self.new_partition(replicas);
@@ -170,10 +173,12 @@ impl ControllerState {
         })
     }
 
-    /// The brokers on which new replicas can be placed: all except those in controlled shutdown.
+    /// The brokers on which new replicas can be placed: all except those in controlled shutdown or
+    /// with only cordoned directories.
     fn usable_brokers(&self) -> Vec<UsableBroker<'_>> {
         let brokers = self.image.brokers.sorted().into_iter();
         let usable = brokers.filter(|broker| broker.fenced || !broker.in_controlled_shutdown);
+        let usable = usable.filter(|broker| !broker.is_cordoned());
         let usable = usable.map(|broker| UsableBroker {
             id: broker.id,
             rack: broker.rack.as_deref(),
@@ -230,7 +235,8 @@ impl ControllerState {
         })
     }
 
-    /// Checks that the replicas are distinct, registered brokers and have the replication factor.
+    /// Checks that the replicas are distinct brokers that take new replicas, and have the
+    /// replication factor.
     pub(super) fn check_assignment(
         &self,
         replicas: &[NodeId],
@@ -244,10 +250,16 @@ impl ControllerState {
         sorted.sort_unstable();
         let mut before = None;
         for id in &sorted {
-            if self.image.brokers.registration(*id).is_none() {
+            let Some(broker) = self.image.brokers.registration(*id) else {
                 return Err(invalid_assignment(format!(
                     "The manual partition assignment includes broker {id}, but no such broker is \
                      registered."
+                )));
+            };
+            if broker.is_cordoned() {
+                return Err(invalid_assignment(format!(
+                    "The manual partition assignment includes broker {id}, but all its log \
+                     directories are cordoned."
                 )));
             }
             if before == Some(id) {

@@ -19,6 +19,34 @@ pub(crate) struct UsableBroker<'a> {
 /// Returns a random number that is less than its argument.
 pub(crate) type RandomBelow<'a> = &'a dyn Fn(u64) -> u64;
 
+/// Returns an error if the brokers cannot hold this many replicas of a partition. With
+/// `names_cordoning`, the message has the text of Kafka 4.3.
+pub(crate) fn check_broker_count(
+    brokers: &[UsableBroker<'_>],
+    replicas: usize,
+    names_cordoning: bool,
+) -> Result<(), Refusal> {
+    let (all, some) = match names_cordoning {
+        true => (
+            ", or have all their log directories cordoned",
+            " or some brokers have all their log directories cordoned",
+        ),
+        false => ("", ""),
+    };
+    let message = if brokers.iter().all(|broker| broker.fenced) {
+        format!("All brokers are currently fenced{all}.")
+    } else if replicas > brokers.len() {
+        format!(
+            "The target replication factor of {replicas} cannot be reached because only {} \
+             broker(s) are registered{some}.",
+            brokers.len()
+        )
+    } else {
+        return Ok(());
+    };
+    Err(Refusal::new(ErrorCode::InvalidReplicationFactor, message))
+}
+
 /// Returns the brokers of the replicas for each of `partition_count` new partitions. The first
 /// broker of each list becomes the leader.
 pub(crate) fn place_replicas(
@@ -35,16 +63,7 @@ pub(crate) fn place_replicas(
              positive."
         ));
     };
-    if racks.unfenced == 0 {
-        return refuse("All brokers are currently fenced.".to_owned());
-    }
-    if replicas > brokers.len() {
-        return refuse(format!(
-            "The target replication factor of {replication_factor} cannot be reached because only \
-             {} broker(s) are registered.",
-            brokers.len()
-        ));
-    }
+    check_broker_count(brokers, replicas, false)?;
     let partitions = (0..partition_count).map(|_| racks.place_partition(replicas));
     Ok(partitions.collect())
 }

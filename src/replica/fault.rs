@@ -68,6 +68,8 @@ pub(crate) enum DirMoveFault {
     UnknownDir,
     #[error("a log directory is offline")]
     Offline,
+    #[error("the log directory is cordoned")]
+    Cordoned,
     /// The partition will be created in the requested directory if it moves to this node.
     #[error("this node has no replica of the partition")]
     NoReplica,

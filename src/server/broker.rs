@@ -129,7 +129,7 @@ impl Broker {
             shares: shares.clone(),
         };
         let (publisher, updates) = Publisher::start(node, Some(parts)).await;
-        let mut lifecycle = Lifecycle::start(node, channel, epoch);
+        let mut lifecycle = Lifecycle::start(node, channel, epoch, replicas.clone());
 
         let image = node.applied.borrow().image.clone();
         unsupported::warn_of_unsupported_features(config, &image);
@@ -139,6 +139,7 @@ impl Broker {
             node.tasks.spawn_until_stopped("authorizer-check", check);
         }
         unsupported::warn_of_overridden_min_isr(config, &image);
+        unsupported::warn_of_cordoning_below_its_level(&node.options.current().config, &image);
         let (loading, known) = (replicas.clone(), image.clone());
         let loaded = tasks::spawn_blocking(move || loading.load_logs(&known)).await;
         loaded.map_err(|_| Fault::Option("opening the logs crashed, which is a bug".into()))?;

@@ -2,12 +2,12 @@
 //! (BrokerLifecycleManager).
 //!
 //! Besides at its interval, a heartbeat is sent whenever something waits for it: a new controller, a
-//! failed directory, or another broker that is shutting down or was fenced.
+//! failed or cordoned directory, or another broker that is shutting down or was fenced.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
@@ -15,9 +15,12 @@ use super::parts::NodeParts;
 use super::settings::duration_from_ms;
 use crate::base::{DirectoryId, NodeId};
 use crate::client::{ControllerChannel, ControllerLocation};
+use crate::metadata::version::MetadataVersion;
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
+use crate::protocol::newer::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use crate::quorum::PublishedImage;
+use crate::replica::manager::ReplicaManager;
 
 /// How long a stopping broker waits until the controller has moved its leaderships away.
 const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -49,7 +52,7 @@ pub(super) struct Lifecycle {
 
 impl Lifecycle {
     /// Sends heartbeats until the node stops. The broker stays fenced for now.
-    pub(super) fn start(node: &NodeParts, channel: ControllerChannel, epoch: i64) -> Self {
+    pub(super) fn start(node: &NodeParts, channel: ControllerChannel, epoch: i64, replicas: Arc<ReplicaManager>) -> Self {
         let config = node.options.startup_config();
         let responses = watch::Sender::default();
         let lifecycle = Self {
@@ -64,6 +67,7 @@ impl Lifecycle {
             epoch,
             interval: duration_from_ms(config.broker_heartbeat_interval_ms.into()),
             channel,
+            replicas,
             wanted: lifecycle.wanted.subscribe(),
             failed_directories: lifecycle.failed_directories.subscribe(),
             metadata: node.applied.subscribe(),
@@ -133,6 +137,7 @@ struct Heartbeats {
     epoch: i64,
     interval: Duration,
     channel: ControllerChannel,
+    replicas: Arc<ReplicaManager>,
     wanted: watch::Receiver<WantedState>,
     failed_directories: watch::Receiver<Vec<DirectoryId>>,
     metadata: watch::Receiver<PublishedImage>,
@@ -184,7 +189,7 @@ impl Heartbeats {
             } else {
                 self.interval
             };
-            self.wait_until_due(interval, request.current_metadata_offset, &unfenced)
+            self.wait_until_due(interval, &request, &unfenced)
                 .await;
         }
     }
@@ -193,13 +198,16 @@ impl Heartbeats {
         self.controllers.mark_unchanged();
         let wanted = *self.wanted.borrow_and_update();
         let failed = self.failed_directories.borrow_and_update();
-        BrokerHeartbeatRequest::default()
-            .with_broker_id(self.node_id.0.into())
-            .with_broker_epoch(self.epoch)
-            .with_current_metadata_offset(self.metadata.borrow().end_offset - 1)
-            .with_want_fence(wanted == WantedState::Fenced)
-            .with_want_shut_down(wanted == WantedState::ShutDown)
-            .with_offline_log_dirs(failed.iter().map(|id| id.0.into()).collect())
+        let metadata = self.metadata.borrow();
+        BrokerHeartbeatRequest {
+            broker_id: self.node_id,
+            broker_epoch: self.epoch,
+            current_metadata_offset: metadata.end_offset - 1,
+            want_fence: wanted == WantedState::Fenced,
+            want_shut_down: wanted == WantedState::ShutDown,
+            offline_log_dirs: failed.clone(),
+            cordoned_log_dirs: cordoned_dirs(&self.replicas, &metadata),
+        }
     }
 
     fn check_may_continue(&self) -> Result<(), &'static str> {
@@ -225,10 +233,10 @@ impl Heartbeats {
     async fn wait_until_due(
         &mut self,
         interval: Duration,
-        reported_offset: i64,
+        sent: &BrokerHeartbeatRequest,
         unfenced: &BTreeSet<i64>,
     ) {
-        let id = self.node_id;
+        let (id, replicas) = (self.node_id, &self.replicas);
         let is_awaited = |it: &PublishedImage| {
             let is_any_stopping = || {
                 it.image
@@ -237,8 +245,9 @@ impl Heartbeats {
             };
             // The partitions of a fenced broker may wait for a sign of life from this one.
             let is_any_gone = || !unfenced.is_subset(&unfenced_epochs(it));
-            it.end_offset - 1 > reported_offset
-                && (is_fenced(it, id) || is_any_stopping() || is_any_gone())
+            let has_other_cordons = || cordoned_dirs(replicas, it) != sent.cordoned_log_dirs;
+            it.end_offset - 1 > sent.current_metadata_offset
+                && (is_fenced(it, id) || is_any_stopping() || is_any_gone() || has_other_cordons())
         };
         tokio::select! {
             biased;
@@ -249,6 +258,12 @@ impl Heartbeats {
             () = clock::sleep(interval) => {}
         }
     }
+}
+
+/// The cordoned directories, if the metadata can store them.
+fn cordoned_dirs(replicas: &ReplicaManager, metadata: &PublishedImage) -> Option<Vec<DirectoryId>> {
+    let version = metadata.image.features.metadata_version();
+    (version >= MetadataVersion::CORDONED_DIRECTORIES).then(|| replicas.cordoned_dirs())
 }
 
 fn unfenced_epochs(metadata: &PublishedImage) -> BTreeSet<i64> {

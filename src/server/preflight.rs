@@ -9,7 +9,7 @@ use tracing::{info, warn};
 use super::membership::{self, DirectoryMarks, likely_cause};
 use crate::config::origin::unexpanded_part;
 use crate::config::spelling::Misspelling;
-use crate::config::{BrokerConfig, Membership};
+use crate::config::{BrokerConfig, ConfigError, Membership};
 use crate::log;
 use crate::log::dirs::log_dir::{NodeIdentity, identity_mismatch};
 use crate::log::layout::{META_PROPERTIES, MetaProperties};
@@ -59,6 +59,8 @@ pub(crate) enum Fault {
     Membership(#[from] membership::Fault),
     #[error(transparent)]
     Quorum(#[from] quorum::Fault),
+    #[error("{}", .0.message)]
+    Option(ConfigError),
     #[error(transparent)]
     LogDirectory(log::fault::Fault),
     #[error("Encountered I/O error in metadata log directory {path}. Cannot continue. ({cause})")]
@@ -185,6 +187,7 @@ pub(super) fn check(config: &BrokerConfig) -> Result<StartPlan, Fault> {
     }
     check_spelling(config, membership, &found)?;
     check_client_auth(config)?;
+    config.check_cordoned_dirs().map_err(Fault::Option)?;
     check_formatting(config, membership, &found)?;
     let identity = NodeIdentity {
         cluster_id: choose_cluster_id(config, membership, &found)?,

@@ -165,6 +165,9 @@ impl Publisher {
     /// also read key stores and trust stores that have changed, even if the options are the same.
     async fn apply_options(&self, image: &MetadataImage) {
         self.replace_options(image).await;
+        if let Some(broker) = &self.broker {
+            broker.replicas.apply_cordoned_dirs();
+        }
         if self.tls.is_empty() {
             return;
         }

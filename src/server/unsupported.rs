@@ -5,6 +5,7 @@ use tracing::warn;
 
 use crate::config::BrokerConfig;
 use crate::metadata::image::MetadataImage;
+use crate::metadata::version::MetadataVersion;
 use crate::metadata::image::configs::{DynamicOptions, Resource, ResourceType};
 
 /// The number of names that one warning lists.
@@ -16,6 +17,19 @@ pub(super) fn warn_of_unsupported_features(config: &BrokerConfig, image: &Metada
     let in_metadata = unsupported_metadata(image);
     for unsupported_feature in of_options.chain(in_metadata) {
         warn!("{unsupported_feature}");
+    }
+}
+
+/// Below its level the controller does not learn of cordoned directories.
+pub(super) fn warn_of_cordoning_below_its_level(config: &BrokerConfig, image: &MetadataImage) {
+    let needed = MetadataVersion::CORDONED_DIRECTORIES;
+    if !config.cordoned_log_dirs.is_empty() && image.features.metadata_version() < needed {
+        warn!(
+            "cordoned.log.dirs only chooses among the directories of this broker, which still gets \
+             new replicas; to change that, run `barnabas features upgrade --feature \
+             metadata.version={}`",
+            needed.0
+        );
     }
 }
 

@@ -16,7 +16,7 @@ use kafka_protocol::messages::{
 use super::configs::authorize_options;
 use super::loggers;
 use crate::api::context::{NodeContext, RequestContext};
-use crate::api::controller::ControllerContext;
+use crate::api::controller::{ControllerContext, RequestOrigin};
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::{config_refusal, invalid_request, specific_error_message};
 use crate::config::alter::{self, BrokerTarget, ConfigChange, ConfigOp, ResourceKind};
@@ -96,6 +96,7 @@ macro_rules! handlers {
             let checked = $check(&ctx, &request).await;
             let event = $event {
                 resources: checked.remaining,
+                is_forwarded: !matches!(ctx.origin, RequestOrigin::Connection),
                 validate_only: request.validate_only,
             };
             let decided = match event.resources.is_empty() {
@@ -453,10 +454,15 @@ fn check_broker_options(
     let values = change(&own.0).map_err(config_refusal)?;
     let plain = alter::without_placeholders(&values);
     let config = alter::check_broker(target, &plain, &options.layers, &options.config);
+    let config = config.map_err(config_refusal)?;
+    if config.cordoned_log_dirs != options.config.cordoned_log_dirs {
+        let checked = config.check_cordoned_dirs();
+        checked.map_err(|error| config_refusal(error.into_invalid_request()))?;
+    }
     Ok(Some(BrokerChange {
         target,
         values,
-        config: config.map_err(config_refusal)?,
+        config,
     }))
 }
 

@@ -1,7 +1,7 @@
-//! DescribeLogDirs: versions 1-4. AlterReplicaLogDirs: versions 1-2.
+//! DescribeLogDirs: versions 1-5. AlterReplicaLogDirs: versions 1-2.
 //!
 //! - DescribeLogDirs: v3 an error for the whole request · v4 the size and the free space of file
-//!   systems (KIP-827)
+//!   systems (KIP-827) · v5 cordoned directories (KIP-1066)
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -10,14 +10,7 @@ use std::sync::Arc;
 use kafka_protocol::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
 };
-use kafka_protocol::messages::describe_log_dirs_response::{
-    DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
-};
-use kafka_protocol::messages::{
-    AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse, DescribeLogDirsRequest,
-    DescribeLogDirsResponse,
-};
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
 
 use crate::api::context::RequestContext;
 use crate::api::errors::dir_move_error;
@@ -25,8 +18,13 @@ use crate::api::serve::{Refuse, Reply};
 use crate::api::text::topic_name;
 use crate::base::{DirectoryId, TopicPartition};
 use crate::log::dirs::log_dir::LogDir;
+use crate::metadata::version::MetadataVersion;
 use crate::os::tasks;
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::newer::log_dirs::{
+    DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
+    DescribeLogDirsResult, DescribeLogDirsTopic,
+};
 use crate::security::acl::{Operation, Resource};
 use crate::security::audit::Change;
 
@@ -34,11 +32,10 @@ impl Refuse for DescribeLogDirsRequest {
     type Response = DescribeLogDirsResponse;
 
     fn refuse(&self, version: i16, refusal: &Refusal) -> DescribeLogDirsResponse {
-        let mut response = DescribeLogDirsResponse::default();
-        if version >= 3 {
-            response.error_code = refusal.code.code();
+        DescribeLogDirsResponse {
+            error_code: if version >= 3 { refusal.code.code() } else { 0 },
+            ..Default::default()
         }
-        response
     }
 }
 
@@ -50,9 +47,10 @@ pub(in crate::api) async fn describe(
     ctx.authorize(Operation::Describe, Resource::Cluster)?;
     let results = tasks::spawn_blocking(move || describe_log_dirs(&ctx, &request)).await;
     let results = results.map_err(|_| ErrorCode::UnknownServerError)?;
-    Ok(DescribeLogDirsResponse::default()
-        .with_results(results)
-        .into())
+    Ok(Reply::from(DescribeLogDirsResponse {
+        results,
+        ..Default::default()
+    }))
 }
 
 /// Describes the log directories. Blocks on the file system.
@@ -91,10 +89,15 @@ fn describe_log_dirs(
         }
     }
     let online = replicas.dirs().dirs();
+    let level = ctx.image().features.metadata_version();
+    let has_cordoning = level >= MetadataVersion::CORDONED_DIRECTORIES;
     let describe = |path: &PathBuf| match online.iter().find(|dir| dir.path() == path) {
         Some(dir) => {
             let partitions = by_dir.remove(&dir.id()).unwrap_or_default();
-            online_dir_result(ctx.version, dir, partitions)
+            DescribeLogDirsResult {
+                is_cordoned: has_cordoning && dir.is_cordoned(),
+                ..online_dir_result(ctx.version, dir, partitions)
+            }
         }
         None => offline_dir_result(path),
     };
@@ -124,22 +127,24 @@ fn online_dir_result(
 ) -> DescribeLogDirsResult {
     let mut topics: BTreeMap<Arc<str>, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     for (partition, described) in partitions {
-        let result = DescribeLogDirsPartition::default()
-            .with_partition_index(partition.partition)
-            .with_partition_size(i64::try_from(described.size).unwrap_or(i64::MAX))
-            .with_offset_lag(described.lag)
-            .with_is_future_key(described.is_future);
+        let result = DescribeLogDirsPartition {
+            partition_index: partition.partition,
+            partition_size: i64::try_from(described.size).unwrap_or(i64::MAX),
+            offset_lag: described.lag,
+            is_future_key: described.is_future,
+        };
         topics.entry(partition.topic).or_default().push(result);
     }
     let topics = topics.into_iter().map(|(name, mut partitions)| {
         partitions.sort_by_key(|partition| partition.partition_index);
-        DescribeLogDirsTopic::default()
-            .with_name(topic_name(&name))
-            .with_partitions(partitions)
+        let name = name.to_string();
+        DescribeLogDirsTopic { name, partitions }
     });
-    let mut result = DescribeLogDirsResult::default()
-        .with_log_dir(path_to_str_bytes(dir.path()))
-        .with_topics(topics.collect());
+    let mut result = DescribeLogDirsResult {
+        log_dir: dir.path().display().to_string(),
+        topics: topics.collect(),
+        ..Default::default()
+    };
     if version >= 4 {
         // After an error the fields keep their default, which means "unknown".
         if let Ok(space) = dir.space() {
@@ -151,13 +156,11 @@ fn online_dir_result(
 }
 
 fn offline_dir_result(path: &Path) -> DescribeLogDirsResult {
-    DescribeLogDirsResult::default()
-        .with_error_code(ErrorCode::KafkaStorageError.code())
-        .with_log_dir(path_to_str_bytes(path))
-}
-
-fn path_to_str_bytes(path: &Path) -> StrBytes {
-    StrBytes::from_string(path.display().to_string())
+    DescribeLogDirsResult {
+        error_code: ErrorCode::KafkaStorageError.code(),
+        log_dir: path.display().to_string(),
+        ..Default::default()
+    }
 }
 
 impl Refuse for AlterReplicaLogDirsRequest {

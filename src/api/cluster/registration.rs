@@ -1,24 +1,25 @@
-//! BrokerRegistration: versions 0-4. BrokerHeartbeat: versions 0-1. ControllerRegistration:
+//! BrokerRegistration: versions 0-4. BrokerHeartbeat: versions 0-2. ControllerRegistration:
 //! version 0.
 //!
 //! - BrokerRegistration: v1 migration from ZooKeeper · v2 log directories (KIP-858) · v3 the epoch
 //!   of the last clean shutdown (KIP-966) · v4 features whose lowest level is 0
-//! - BrokerHeartbeat: v1 failed log directories (KIP-858)
+//! - BrokerHeartbeat: v1 failed log directories (KIP-858) · v2 cordoned ones (KIP-1066)
 
 use std::sync::Arc;
 
 use kafka_protocol::messages::{
-    BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest,
+    BrokerRegistrationRequest,
     BrokerRegistrationResponse, ControllerRegistrationRequest, ControllerRegistrationResponse,
 };
 use tracing::warn;
 
 use crate::api::controller::ControllerContext;
-use crate::api::serve::Reply;
+use crate::api::serve::{Refuse, Reply};
 use crate::base::{DirectoryId, LockId, NodeId};
 use crate::controller::requests::{Heartbeat, RegisterBroker, RegisterController};
 use crate::metadata::record::{Endpoint, FeatureRange};
 use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::newer::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use crate::protocol::tags;
 
 /// Converts the listeners and features of a registration. Both requests have the same fields in
@@ -93,25 +94,38 @@ pub(in crate::api) async fn register_controller(
     Ok(ControllerRegistrationResponse::default().into())
 }
 
+impl Refuse for BrokerHeartbeatRequest {
+    type Response = BrokerHeartbeatResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> BrokerHeartbeatResponse {
+        BrokerHeartbeatResponse {
+            error_code: refusal.code.code(),
+            ..Default::default()
+        }
+    }
+}
+
 pub(in crate::api) async fn heartbeat(
     ctx: ControllerContext,
     request: Arc<BrokerHeartbeatRequest>,
 ) -> Result<Reply<BrokerHeartbeatResponse>, Refusal> {
     ctx.authorize_node()?;
     let heartbeat = Heartbeat {
-        broker_id: NodeId(request.broker_id.0),
+        broker_id: request.broker_id,
         broker_epoch: request.broker_epoch,
         metadata_offset: request.current_metadata_offset,
         want_fence: request.want_fence,
         want_shut_down: request.want_shut_down,
-        offline_directories: directory_ids(&request.offline_log_dirs),
+        offline_directories: request.offline_log_dirs.clone(),
+        cordoned_directories: request.cordoned_log_dirs.clone(),
     };
     let reply = ctx.controller.active.send(heartbeat).await?;
-    Ok(BrokerHeartbeatResponse::default()
-        .with_is_caught_up(reply.is_caught_up)
-        .with_is_fenced(reply.is_fenced)
-        .with_should_shut_down(reply.should_shut_down)
-        .into())
+    Ok(Reply::from(BrokerHeartbeatResponse {
+        is_caught_up: reply.is_caught_up,
+        is_fenced: reply.is_fenced,
+        should_shut_down: reply.should_shut_down,
+        ..Default::default()
+    }))
 }
 
 /// Negative ids mean "no node" in the metadata.

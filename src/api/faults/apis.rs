@@ -13,6 +13,7 @@ use super::selection::{Part, PartKinds};
 use crate::api::context::RequestContext;
 use crate::api::serve::Refuse;
 use crate::metadata::image::configs::ResourceType;
+use crate::protocol::newer::log_dirs::DescribeLogDirsRequest;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::newer::add_voter::AddRaftVoterRequest;
 use crate::protocol::newer::api_versions::ApiVersionsRequest;

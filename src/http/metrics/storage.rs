@@ -30,12 +30,19 @@ pub(super) fn collect_failures(out: &mut Exposition, dirs: &LogDirs) {
         Metric::OfflineDirectories,
         dirs.paths().len() - online.len(),
     );
+    let cordoned = || online.iter().filter(|dir| dir.is_cordoned());
+    out.set(Metric::CordonedDirectories, cordoned().count());
     for path in dirs.paths() {
         let is_offline = online.iter().all(|dir| dir.path() != path);
         out.add(
             Metric::IsDirectoryOffline,
             &[&path.as_path().into()],
             is_offline,
+        );
+        out.add(
+            Metric::IsDirectoryCordoned,
+            &[&path.as_path().into()],
+            cordoned().any(|dir| dir.path() == path),
         );
     }
 }

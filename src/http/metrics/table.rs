@@ -299,6 +299,10 @@ metrics! {
         IsDirectoryOffline: Gauge "kafka_log_logmanager_logdirectoryoffline" [logDirectory];
         /// Log directories that have failed.
         OfflineDirectories: Gauge "kafka_log_logmanager_offlinelogdirectorycount";
+        /// 1 if a log directory gets no new replicas.
+        IsDirectoryCordoned: Gauge "kafka_log_logmanager_logdirectorycordoned" [logDirectory];
+        /// Log directories that get no new replicas.
+        CordonedDirectories: Gauge "kafka_log_logmanager_cordonedlogdirectorycount";
     }
     "Compaction" {
         /// Uncompacted part of the least compacted log in the last round, in percent.

@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -43,6 +44,7 @@ pub(crate) struct LogDir {
     cache: Arc<FileCache>,
     lock: Mutex<Option<FileLock>>,
     pub(super) group_sync: GroupSync,
+    is_cordoned: AtomicBool,
     /// The broker epoch of the process that closed it in order, if one did.
     clean_broker_epoch: Option<i64>,
     /// The checkpoints of the previous process, until all logs are open.
@@ -161,6 +163,7 @@ impl LogDir {
             cache: Arc::clone(cache),
             lock: Mutex::new(Some(lock)),
             group_sync: GroupSync::open(path),
+            is_cordoned: AtomicBool::new(false),
             clean_broker_epoch,
             topics_with_offsets: Mutex::new(previous.topics_with_offsets()),
             previous: Mutex::new(previous),
@@ -176,6 +179,16 @@ impl LogDir {
 
     pub(crate) fn id(&self) -> DirectoryId {
         self.id
+    }
+
+    /// Whether the log directory takes no new replicas (KIP-1066).
+    pub(crate) fn is_cordoned(&self) -> bool {
+        self.is_cordoned.load(Ordering::Relaxed)
+    }
+
+    /// Sets that state, and returns whether it has changed.
+    pub(crate) fn set_cordoned(&self, is_cordoned: bool) -> bool {
+        self.is_cordoned.swap(is_cordoned, Ordering::Relaxed) != is_cordoned
     }
 
     /// Whether the log directory still exists.

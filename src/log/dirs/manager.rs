@@ -373,9 +373,15 @@ impl LogDirs {
         Ok(handle)
     }
 
+    /// The directories for a new log. If all are cordoned, the controller has assigned the replica
+    /// before it knew that, and the first directory takes it.
     fn emptiest_first(&self) -> Vec<Arc<LogDir>> {
         let (logs, futures) = (self.logs.read(), self.futures.read());
         let mut dirs = self.dirs();
+        if dirs.iter().all(|dir| dir.is_cordoned()) {
+            return dirs;
+        }
+        dirs.retain(|dir| !dir.is_cordoned());
         dirs.sort_by_key(|dir| logs.count_in(dir) + futures.count_in(dir));
         dirs
     }

@@ -86,6 +86,12 @@ impl BrokerRegistration {
                 && (self.directories.is_empty() || self.directories.contains(&directory)))
     }
 
+    /// Whether every online log directory is cordoned, so that the broker gets no new replicas.
+    pub(crate) fn is_cordoned(&self) -> bool {
+        let cordoned = self.cordoned_directories.as_deref().unwrap_or_default();
+        !self.directories.is_empty() && self.directories.iter().all(|it| cordoned.contains(it))
+    }
+
     /// The log directory of a new replica; unassigned if the broker must choose between several.
     pub(crate) fn default_directory(&self) -> DirectoryId {
         match self.directories[..] {

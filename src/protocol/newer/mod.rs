@@ -6,6 +6,8 @@
 //! - `offsets`: OffsetCommit, OffsetFetch and TxnOffsetCommit.
 //! - `delete_groups`: DeleteGroups.
 //! - `txn_markers`: WriteTxnMarkers.
+//! - `log_dirs`: DescribeLogDirs.
+//! - `broker_heartbeat`: BrokerHeartbeat.
 //! - `add_voter`: AddRaftVoter.
 //! - `share_fetch`: ShareFetch.
 //! - `share_acknowledge`: ShareAcknowledge, and the parts that ShareFetch has too.
@@ -20,6 +22,8 @@
 pub(crate) mod add_voter;
 mod api;
 pub(crate) mod api_versions;
+pub(crate) mod broker_heartbeat;
+pub(crate) mod log_dirs;
 pub(crate) mod delete_groups;
 pub(crate) mod list_offsets;
 #[cfg(test)]

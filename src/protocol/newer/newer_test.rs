@@ -10,6 +10,8 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Req
 use super::add_voter::AddRaftVoterRequest;
 use super::api::LIMITS;
 use super::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use super::broker_heartbeat::BrokerHeartbeatRequest;
+use super::log_dirs::DescribeLogDirsRequest;
 use super::delete_groups::DeleteGroupsRequest;
 use super::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use super::offsets::{
@@ -46,6 +48,7 @@ macro_rules! for_all_messages {
     ($check:ident) => {
         for_all_messages!(@requests $check: ApiVersionsRequest OffsetCommitRequest
             OffsetFetchRequest WriteTxnMarkersRequest);
+        for_all_messages!($check: BrokerHeartbeatRequest DescribeLogDirsRequest);
         for_all_messages!($check: AddRaftVoterRequest DeleteGroupsRequest TxnOffsetCommitRequest);
         for_all_messages!($check: ShareFetchRequest ShareAcknowledgeRequest
             WriteShareGroupStateRequest ReadShareGroupStateSummaryRequest

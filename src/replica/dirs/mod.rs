@@ -4,10 +4,12 @@
 //! - `recovery_progress`: logs the progress of a recovery.
 //! - `assignments`: reports the log directory of each replica to the controller.
 //! - `moves`: moves replicas between log directories.
+//! - `cordoning`: directories that get no new replicas.
 //! - `failures`: takes failed log directories offline.
 //! - `lost_logs`: keeps replicas that have lost their log from leading.
 
 pub(crate) mod assignments;
+mod cordoning;
 pub(super) mod failures;
 mod lost_logs;
 mod moves;

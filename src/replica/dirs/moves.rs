@@ -109,6 +109,7 @@ impl ReplicaManager {
             return Err(DirMoveFault::NameTooLong);
         }
         let dir = match self.dirs().dir_at_path(path) {
+            DirLookup::Online(dir) if dir.is_cordoned() => return Err(DirMoveFault::Cordoned),
             DirLookup::Online(dir) => dir,
             DirLookup::Offline => return Err(DirMoveFault::Offline),
             DirLookup::Unknown => return Err(DirMoveFault::UnknownDir),
