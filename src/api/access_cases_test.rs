@@ -41,6 +41,7 @@ use crate::base::{LeaderEpoch, TopicId};
 use crate::coordinator::share_state::{
     DeleteState, InitializeState, ReadState, ReadSummary, SharePartitionKey, StateCall, WriteState,
 };
+use crate::protocol::newer::unregister_controller::UnregisterControllerRequest;
 use crate::protocol::newer::log_dirs::DescribeLogDirsRequest;
 use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
 use crate::protocol::error::ErrorCode::{
@@ -385,6 +386,8 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
                 .with_name(topic())
                 .with_partition_indexes(vec![0])]);
             ["READ topic t"] => [TopicAuthorizationFailed];
+        UnregisterControllerRequest: UnregisterControllerRequest::default();
+            ["ALTER cluster"] => [ClusterAuthorizationFailed];
         UnregisterBrokerRequest: UnregisterBrokerRequest::default();
             ["ALTER cluster"] => [ClusterAuthorizationFailed];
         AddRaftVoterRequest: AddRaftVoterRequest::default();

@@ -3,6 +3,7 @@
 // The imports by name replace the responses of which the crate lacks a version.
 use kafka_protocol::messages::*;
 
+use crate::protocol::newer::unregister_controller::UnregisterControllerResponse;
 use crate::protocol::newer::log_dirs::DescribeLogDirsResponse;
 use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatResponse;
 use crate::protocol::fetch::FetchResponseFrame;
@@ -135,6 +136,7 @@ error_paths! {
     SyncGroupResponse: error_code;
     TxnOffsetCommitResponse: topics.partitions.error_code;
     UnregisterBrokerResponse: error_code;
+    UnregisterControllerResponse: error_code;
     UpdateFeaturesResponse: error_code, results.error_code;
     WriteTxnMarkersResponse: markers.topics.partitions.error_code;
 }

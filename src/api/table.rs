@@ -39,6 +39,7 @@ use super::{
 use crate::coordinator::share_state::{
     DeleteState, InitializeState, ReadState, ReadSummary, WriteState,
 };
+use crate::protocol::newer::unregister_controller::UnregisterControllerRequest;
 use crate::protocol::newer::log_dirs::DescribeLogDirsRequest;
 use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
 use crate::protocol::error::Refusal;
@@ -263,6 +264,7 @@ apis! {
     AlterShareGroupOffsetsRequest       91 [0..=0]                 Broker; groups::share_offsets::alter;
     DeleteShareGroupOffsetsRequest      92 [0..=0]                 Broker; groups::share_offsets::delete;
     StreamsGroupTopologyDescriptionUpdateRequest 93 [0..=0]        Broker; groups::streams::update_description;
+    UnregisterControllerRequest         94 [0..=0]                 Forwarded; cluster::registration::unregister_controller;
     VoterMessageRequest              16962 [0..=0]                 Controller; cluster::metadata_log::voter_message;
 }
 

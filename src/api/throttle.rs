@@ -34,6 +34,7 @@ use tracing::debug;
 
 use super::summary::RequestSummary;
 use crate::os::clock;
+use crate::protocol::newer::unregister_controller::UnregisterControllerResponse;
 use crate::protocol::newer::log_dirs::DescribeLogDirsResponse;
 use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatResponse;
 use crate::protocol::fetch::FetchResponseFrame;
@@ -108,7 +109,7 @@ with_throttle_time! {
     EndTxnResponse TxnOffsetCommitResponse DescribeTransactionsResponse ListTransactionsResponse
     AlterUserScramCredentialsResponse CreateDelegationTokenResponse DescribeDelegationTokenResponse
     ExpireDelegationTokenResponse RenewDelegationTokenResponse
-    GetTelemetrySubscriptionsResponse PushTelemetryResponse
+    GetTelemetrySubscriptionsResponse PushTelemetryResponse UnregisterControllerResponse
 }
 
 without_throttle_time! {

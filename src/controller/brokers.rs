@@ -12,7 +12,7 @@ use crate::metadata::image::brokers::{BrokerRegistration, SupportedLevels};
 use crate::metadata::image::topics::{Partition, Topic};
 use crate::metadata::record::{
     BrokerRegistrationChangeRecord, FeatureRange, Record, RegisterBrokerRecord,
-    RegisterControllerRecord, UnregisterBrokerRecord,
+    RegisterControllerRecord, UnregisterBrokerRecord, UnregisterControllerRecord,
 };
 use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
 use crate::protocol::error::{ErrorCode, Refusal};
@@ -21,7 +21,7 @@ use super::decision::{ControllerResult, Decision};
 use super::last_replicas::is_on_lost_disk;
 use super::requests::{
     BrokerEpoch, BrokerExited, Heartbeat, HeartbeatReply, RegisterBroker, RegisterController,
-    UnregisterBroker,
+    UnregisterBroker, UnregisterController,
 };
 use super::sessions::{BrokerControlState, is_caught_up};
 use super::state::{BrokerTransition, ControllerState};
@@ -243,6 +243,30 @@ impl ControllerState {
             records.push(record.into());
         }
         Ok(Decision { records, reply: () })
+    }
+
+    /// Handles UnregisterController. The levels of a registered controller limit every upgrade, also
+    /// after it has left the quorum (KIP-1312).
+    pub(super) fn unregister_controller(
+        &self,
+        request: &UnregisterController,
+    ) -> ControllerResult<()> {
+        let controller_id = request.controller_id;
+        if controller_id == self.settings.node_id {
+            let message = "Controller cannot unregister itself while it is active.";
+            return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+        }
+        if self.metadata_version() < MetadataVersion::CONTROLLER_UNREGISTRATION {
+            let message =
+                "The current MetadataVersion is too old to support controller unregistration.";
+            return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
+        }
+        if self.image.controllers.registration(controller_id).is_none() {
+            let message = format!("Controller ID {controller_id} is not currently registered.");
+            return Err(Refusal::new(ErrorCode::ControllerIdNotRegistered, message));
+        }
+        let record = UnregisterControllerRecord { controller_id };
+        Decision::new(vec![record.into()], ())
     }
 
     /// Creates the records for registration data that the metadata log can store from

@@ -4,10 +4,11 @@ use crate::base::{DirectoryId, NodeId};
 use crate::metadata::image::features::KRAFT_VERSION;
 use crate::metadata::record::Record;
 use crate::metadata::version::METADATA_VERSION;
+use crate::protocol::error::ErrorCode;
 
 use super::features;
 use super::requests::{
-    AssignReplicas, FeatureUpdate, RegisterController, UpdateFeatures, UpgradeType,
+    AssignReplicas, FeatureUpdate, RegisterController, UnregisterController, UpdateFeatures, UpgradeType,
 };
 use super::testkit::{
     TestCluster, cluster_at_metadata_version, directory_id, new_cluster, new_topic, uuid,
@@ -99,7 +100,7 @@ fn kraft_version_cannot_be_downgraded() {
 }
 
 #[test]
-fn a_feature_that_only_has_level_0_can_be_set_to_level_0() {
+fn a_disabled_feature_can_be_set_to_level_0() {
     let mut cluster = new_cluster();
     let mut set = |name: &str, kind| updates(&mut cluster, kind, &[(name, 0)]);
     assert_eq!(set("streams.version", SafeDowngrade), Ok(()));
@@ -181,5 +182,51 @@ fn upgrading_metadata_version_writes_registration_data_that_old_records_could_no
     assert!(image.controllers.registration(NodeId(100)).is_some());
     let registered = image.brokers.registration(broker.id).unwrap();
     assert_eq!(registered.directories, [directory_id(1)]);
+    cluster.check_reload();
+}
+
+#[test]
+fn a_downgrade_from_a_newer_release_ends_at_the_last_level_that_changed_records() {
+    let downgrade = |from, to| {
+        let mut cluster = cluster_at_metadata_version(from);
+        updates(&mut cluster, SafeDowngrade, &[(METADATA_VERSION, to)])
+    };
+    assert_eq!(downgrade(29, 27), Ok(()));
+    assert_eq!(downgrade(31, 30), Ok(()));
+    for (from, to) in [(30, 29), (32, 31), (33, 32)] {
+        let message = downgrade(from, to).unwrap_err();
+        let start = format!("Unsupported metadata.version downgrade from {from} to {to}. Refusing");
+        assert!(message.starts_with(&start), "{message}");
+    }
+}
+
+#[test]
+fn an_unregistered_controller_no_longer_limits_upgrades() {
+    let mut cluster = cluster_at_metadata_version(32);
+    let mut features = features::supported_features();
+    features.retain(|it| it.name != "streams.version");
+    let old = RegisterController {
+        controller_id: NodeId(101),
+        incarnation_id: uuid(7),
+        zk_migration_ready: false,
+        endpoints: Vec::new(),
+        features,
+    };
+    cluster.send(old).unwrap();
+    let unregister = |cluster: &mut TestCluster, id| {
+        let controller_id = NodeId(id);
+        let result = cluster.send(UnregisterController { controller_id });
+        result.err().map(|refusal| refusal.code)
+    };
+    let codes = [100, 101].map(|id| unregister(&mut cluster, id));
+    let expected = [ErrorCode::InvalidRequest, ErrorCode::UnsupportedVersion];
+    assert_eq!(codes, expected.map(Some));
+
+    updates(&mut cluster, Upgrade, &[(METADATA_VERSION, 33)]).unwrap();
+    let streams = [("streams.version", 1)];
+    assert!(updates(&mut cluster, Upgrade, &streams).is_err());
+    let codes = [101, 101].map(|id| unregister(&mut cluster, id));
+    assert_eq!(codes, [None, Some(ErrorCode::ControllerIdNotRegistered)]);
+    assert_eq!(updates(&mut cluster, Upgrade, &streams), Ok(()));
     cluster.check_reload();
 }

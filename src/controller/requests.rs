@@ -25,6 +25,7 @@ define_requests! {
     BrokerExited -> Result<(), Refusal>;
     UnregisterBroker -> Result<(), Refusal>;
     RegisterController -> Result<(), Refusal>;
+    UnregisterController -> Result<(), Refusal>;
     CreateTopics -> Result<Vec<(String, Result<CreatedTopic, Refusal>)>, Refusal>;
     DeleteTopics -> Result<Vec<DeleteTopicResult>, Refusal>;
     CreatePartitions -> Result<Vec<(String, Result<(), Refusal>)>, Refusal>;
@@ -135,6 +136,11 @@ pub(crate) struct RegisterController {
     pub(crate) zk_migration_ready: bool,
     pub(crate) endpoints: Vec<Endpoint>,
     pub(crate) features: Vec<FeatureRange>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct UnregisterController {
+    pub(crate) controller_id: NodeId,
 }
 
 /// A request to create topics (CreateTopics). The API layer has already authorized it.

@@ -7,12 +7,13 @@ use kafka_protocol::messages::{
     controller_registration_request,
 };
 use kafka_protocol::protocol::StrBytes;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tracing::warn;
 
 use super::fault::Fault;
 use super::parts::NodeParts;
 use super::settings::duration_from_ms;
+use crate::base::NodeId;
 use crate::client::{ControllerChannel, ControllerRoute};
 use crate::log::dirs::LogDirs;
 use crate::metadata::image::MetadataImage;
@@ -22,6 +23,7 @@ use crate::os::clock;
 use crate::os::node_denial::NodeDenialLog;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::tags;
+use crate::quorum::PublishedImage;
 
 /// The time after which a registration without a response is sent again.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -51,7 +53,7 @@ macro_rules! registration {
     }};
 }
 
-/// Registers this controller with every leader whose metadata lacks it
+/// Registers this controller with every leader whose metadata lacks it, and after its unregistration
 /// (ControllerRegistrationManager). The returned channel closes after the first registration.
 pub(super) fn keep_controller_registered(
     node: &NodeParts,
@@ -66,7 +68,7 @@ pub(super) fn keep_controller_registered(
     )
     .with_controller_id(id.0)
     .with_incarnation_id(incarnation_id.into());
-    let (route, images) = (route.clone(), node.quorum.image());
+    let (route, mut images) = (route.clone(), node.quorum.image());
     let (unregistered, registered) = oneshot::channel();
     node.tasks
         .spawn_until_stopped("controller-registration", async move {
@@ -98,12 +100,24 @@ pub(super) fn keep_controller_registered(
                     }
                 }
                 drop(unregistered.take());
-                if leaders.changed().await.is_err() {
-                    return;
+                tokio::select! {
+                    biased;
+                    changed = leaders.changed() => if changed.is_err() { return },
+                    Some(()) = unregistration(&mut images, id) => {}
                 }
             }
         });
     registered
+}
+
+/// Waits until a controller is registered and then no longer; `None` if the quorum has stopped.
+async fn unregistration(images: &mut watch::Receiver<PublishedImage>, id: NodeId) -> Option<()> {
+    for expected in [true, false] {
+        let is_reached =
+            |it: &PublishedImage| it.image.controllers.registration(id).is_some() == expected;
+        images.wait_for(is_reached).await.ok()?;
+    }
+    Some(())
 }
 
 /// Registers this broker, and returns its broker epoch once its metadata contains the registration.

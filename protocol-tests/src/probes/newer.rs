@@ -26,6 +26,7 @@ const VERSIONS: &[(&str, i16, i16)] = &[
     ("StreamsGroupDescribe", 89, 1),
     ("DescribeShareGroupOffsets", 90, 1),
     ("StreamsGroupTopologyDescriptionUpdate", 93, 0),
+    ("UnregisterController", 94, 0),
 ];
 
 /// Returns the key, the version and the body of requests that Kafka's classes have serialized.

@@ -1,5 +1,5 @@
-//! BrokerRegistration: versions 0-4. BrokerHeartbeat: versions 0-2. ControllerRegistration:
-//! version 0.
+//! BrokerRegistration: versions 0-4. BrokerHeartbeat: versions 0-2. ControllerRegistration
+//! and UnregisterController: version 0.
 //!
 //! - BrokerRegistration: v1 migration from ZooKeeper · v2 log directories (KIP-858) · v3 the epoch
 //!   of the last clean shutdown (KIP-966) · v4 features whose lowest level is 0
@@ -15,12 +15,15 @@ use tracing::warn;
 
 use crate::api::controller::ControllerContext;
 use crate::api::serve::{Refuse, Reply};
+use crate::api::text::error_message;
 use crate::base::{DirectoryId, LockId, NodeId};
-use crate::controller::requests::{Heartbeat, RegisterBroker, RegisterController};
+use crate::controller::requests::{Heartbeat, RegisterBroker, RegisterController, UnregisterController};
 use crate::metadata::record::{Endpoint, FeatureRange};
+use crate::protocol::newer::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::newer::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use crate::protocol::tags;
+use crate::security::acl::Operation;
 
 /// Converts the listeners and features of a registration. Both requests have the same fields in
 /// different types.
@@ -92,6 +95,29 @@ pub(in crate::api) async fn register_controller(
     };
     ctx.controller.active.send(registration).await?;
     Ok(ControllerRegistrationResponse::default().into())
+}
+
+impl Refuse for UnregisterControllerRequest {
+    type Response = UnregisterControllerResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> UnregisterControllerResponse {
+        UnregisterControllerResponse {
+            throttle_time_ms: 0,
+            error_code: refusal.code.code(),
+            error_message: error_message(refusal).map(|text| text.to_string()),
+        }
+    }
+}
+
+pub(in crate::api) async fn unregister_controller(
+    ctx: ControllerContext,
+    request: Arc<UnregisterControllerRequest>,
+) -> Result<Reply<UnregisterControllerResponse>, Refusal> {
+    ctx.authorize_on_cluster(Operation::Alter)?;
+    let controller_id = NodeId(request.controller_id);
+    ctx.send_to_controller(UnregisterController { controller_id })
+        .await?;
+    Ok(UnregisterControllerResponse::default().into())
 }
 
 impl Refuse for BrokerHeartbeatRequest {

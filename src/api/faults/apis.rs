@@ -13,6 +13,7 @@ use super::selection::{Part, PartKinds};
 use crate::api::context::RequestContext;
 use crate::api::serve::Refuse;
 use crate::metadata::image::configs::ResourceType;
+use crate::protocol::newer::unregister_controller::UnregisterControllerRequest;
 use crate::protocol::newer::log_dirs::DescribeLogDirsRequest;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::newer::add_voter::AddRaftVoterRequest;
@@ -78,6 +79,7 @@ whole! {
     StreamsGroupTopologyDescriptionUpdateRequest [Group] |it| Part::of_group(&it.group_id);
     SyncGroupRequest [Group] |it| Part::of_group(&it.group_id);
     UnregisterBrokerRequest;
+    UnregisterControllerRequest;
     UpdateFeaturesRequest;
 }
 

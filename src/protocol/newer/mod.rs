@@ -17,6 +17,7 @@
 //! - `streams_describe`: StreamsGroupDescribe and StreamsGroupTopologyDescriptionUpdate.
 //! - `streams`: the parts that the messages of streams groups have in common.
 //! - `api`: the traits.
+//! - `unregister_controller`: UnregisterController.
 //! - `unchanged`: one more version for a message of the crate.
 
 pub(crate) mod add_voter;
@@ -38,3 +39,4 @@ pub(crate) mod streams_describe;
 pub(crate) mod streams_heartbeat;
 pub(crate) mod txn_markers;
 mod unchanged;
+pub(crate) mod unregister_controller;

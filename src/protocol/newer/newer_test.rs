@@ -12,6 +12,7 @@ use super::api::LIMITS;
 use super::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use super::broker_heartbeat::BrokerHeartbeatRequest;
 use super::log_dirs::DescribeLogDirsRequest;
+use super::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
 use super::delete_groups::DeleteGroupsRequest;
 use super::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use super::offsets::{
@@ -230,6 +231,8 @@ fn the_messages_of_the_crate_have_the_bytes_of_kafka_in_their_newest_version() {
         assert!(request::decode::<M>(&newest.with_values, newest.version + 1).is_err());
     }
     check::<ApiVersionsResponse>();
+    check::<UnregisterControllerRequest>();
+    check::<UnregisterControllerResponse>();
     check::<ListOffsetsRequest>();
     check::<ListOffsetsResponse>();
     check::<WriteTxnMarkersResponse>();
