@@ -15,6 +15,7 @@ use super::session::{Bootstrap, ClientProperties};
 use super::subcommands::{Argument, Call};
 use crate::client::{ClientError, Cluster, Target};
 use crate::protocol::error::ErrorCode;
+use crate::protocol::newer::unregister_controller::UnregisterControllerRequest;
 
 /// `--bootstrap-server` with a short name, which may be empty.
 pub(super) const fn bootstrap_server(short: &'static str) -> Argument {
@@ -102,6 +103,13 @@ pub(super) async fn call_controller<R: Request>(
         }
         cluster.refresh().await?;
     }
+}
+
+/// Removes the registration of a controller. The error is the cause of Java's exception.
+pub(super) async fn unregister_controller(cluster: &mut Cluster, id: i32) -> Result<(), Exception> {
+    let request = UnregisterControllerRequest { controller_id: id };
+    let response = call_controller(cluster, &request, |it| it.error_code).await?;
+    Exception::check(response.error_code, response.error_message.as_deref())
 }
 
 /// The time limit in a request. It is shorter than that of the client, which so gets the reason.

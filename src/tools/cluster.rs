@@ -1,4 +1,4 @@
-//! `barnabas cluster`: prints the id and the nodes of a cluster, and unregisters a broker, as
+//! `barnabas cluster`: prints the id and the nodes of a cluster, and unregisters a node, as
 //! `kafka-cluster.sh`.
 
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
@@ -28,7 +28,7 @@ const COMMAND_CONFIG: Argument = Argument::with_value(
     "FILE",
     "The newer name of --config.",
 );
-const ID: Argument = Argument::with_value("--id", "-i", "ID", "The id of the broker.")
+const ID: Argument = Argument::with_value("--id", "-i", "ID", "The id of the node.")
     .number::<i32>()
     .required();
 const FENCED: Argument = Argument::flag(
@@ -41,7 +41,7 @@ pub(crate) const TOOL: Tool = Tool::with_subcommands(
     "cluster",
     Parser {
         program: "kafka-cluster",
-        text: "Describes a cluster, and removes brokers from it.",
+        text: "Describes a cluster, and removes nodes from it.",
         arguments: &[],
         commands: &[
             Command {
@@ -52,6 +52,11 @@ pub(crate) const TOOL: Tool = Tool::with_subcommands(
             Command {
                 name: "unregister",
                 text: "Remove the registration of a broker that has stopped for good.",
+                arguments: &[SERVER, CONTROLLER, CONFIG, COMMAND_CONFIG, ID],
+            },
+            Command {
+                name: "unregister-controller",
+                text: "Remove the registration of a controller that has stopped for good.",
                 arguments: &[SERVER, CONTROLLER, CONFIG, COMMAND_CONFIG, ID],
             },
             Command {
@@ -84,6 +89,12 @@ async fn execute(call: &Call) -> Result<(), Exception> {
     }
     let mut cluster = admin::connect(call, &properties).await?;
     if let Some(id) = call.number(ID.long) {
+        if call.command.name == "unregister-controller" {
+            let unregistered = admin::unregister_controller(&mut cluster, id).await;
+            unregistered.map_err(request_error)?;
+            print_line(format_args!("Controller {id} is no longer registered."));
+            return Ok(());
+        }
         return unregister(&mut cluster, id).await;
     }
     let described = admin::describe_cluster(&mut cluster, call.has(FENCED.long)).await?;

@@ -24,6 +24,14 @@ const COMMAND_CONFIG: Argument = Argument::with_value(
     "A file with options of the client, such as request.timeout.ms.",
 );
 
+const NODE_ID: Argument = Argument::with_value(
+    "--node-id",
+    "",
+    "ID",
+    "The broker or controller to ask. By default, any of them is asked.",
+)
+.number::<i32>();
+
 pub(crate) const TOOL: Tool = Tool::with_subcommands(
     "features",
     Parser {
@@ -38,7 +46,7 @@ pub(crate) const TOOL: Tool = Tool::with_subcommands(
             Command {
                 name: "describe",
                 text: "Print the supported and the current levels.",
-                arguments: &[],
+                arguments: &[NODE_ID],
             },
             Command {
                 name: "upgrade",
@@ -96,8 +104,16 @@ fn print_dependencies(call: &Call) -> Result<(), String> {
 }
 
 async fn describe(call: &Call, properties: &ClientProperties) -> Result<(), Exception> {
+    let target = match call.number::<i32>(NODE_ID.long) {
+        Some(id @ ..0) => {
+            let message = format!("Invalid node id {id}: must be non-negative.");
+            return Err(Exception::illegal_argument(message));
+        }
+        Some(id) => Target::Broker(id),
+        None => Target::Any,
+    };
     let mut cluster = admin::connect(call, properties).await?;
-    let response = cluster.call(Target::Any, &api_versions_request()).await;
+    let response = cluster.call(target, &api_versions_request()).await;
     let mut response = response.map_err(request_error)?;
     admin::check(response.error_code, None)?;
     let epoch = match response.finalized_features_epoch {

@@ -9,6 +9,7 @@ use kafka_protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
 use crate::base::Uuid;
 use crate::config::listeners::{Endpoint, parse_endpoints, print_endpoints};
 use crate::os::disk::Disk;
+use crate::protocol::error::ErrorCode;
 use crate::tools::admin::{self, request_error};
 use crate::tools::exception::Exception;
 use crate::tools::names::string;
@@ -27,9 +28,14 @@ const DIRECTORY_ID: Argument = Argument::with_value(
     "The id of its metadata directory, as describe prints it.",
 )
 .required();
+const UNREGISTER: Argument = Argument::flag(
+    "--unregister",
+    "",
+    "Also remove the registration of the controller, which must have stopped.",
+);
 
 pub(super) const ADD_ARGUMENTS: &[Argument] = &[DRY_RUN];
-pub(super) const REMOVE_ARGUMENTS: &[Argument] = &[ID, DIRECTORY_ID, DRY_RUN];
+pub(super) const REMOVE_ARGUMENTS: &[Argument] = &[ID, DIRECTORY_ID, DRY_RUN, UNREGISTER];
 
 /// Adds the controller that has these options. Its metadata directory must be on this machine.
 pub(super) async fn add(call: &Call, properties: &ClientProperties) -> Result<(), Exception> {
@@ -85,14 +91,45 @@ pub(super) async fn remove(call: &Call, properties: &ClientProperties) -> Result
             .with_voter_directory_id(directory.into());
         let response = admin::call_controller(&mut cluster, &request, |it| it.error_code).await;
         let response = response.map_err(request_error)?;
-        admin::check(response.error_code, response.error_message.as_ref())?;
+        let removed = Exception::check(response.error_code, response.error_message.as_deref());
+        removed.map_err(|error| {
+            let is_no_voter =
+                error.is(ErrorCode::UnsupportedVersion) || error.is(ErrorCode::VoterNotFound);
+            match is_no_voter && call.has(UNREGISTER.long) {
+                true => still_registered("remove KRaft voter", id, &error),
+                false => request_error(error),
+            }
+        })?;
         done = "Removed";
     }
     // Kafka's tool prints two spaces too.
     print_line(format_args!(
         "{done}  KRaft controller {id} with directory id {directory}"
     ));
+    match call.has(UNREGISTER.long) {
+        true => unregister(call, properties, id).await,
+        false => Ok(()),
+    }
+}
+
+async fn unregister(call: &Call, properties: &ClientProperties, id: i32) -> Result<(), Exception> {
+    let mut done = "DRY RUN of unregistering";
+    if !call.has(DRY_RUN.long) {
+        let mut cluster = admin::connect(call, properties).await?;
+        let unregistered = admin::unregister_controller(&mut cluster, id).await;
+        unregistered.map_err(|error| still_registered("unregister controller", id, &error))?;
+        done = "Unregistered";
+    }
+    print_line(format_args!("{done} KRaft controller {id}"));
     Ok(())
+}
+
+fn still_registered(action: &str, id: i32, cause: &Exception) -> Exception {
+    Exception::terse(format!(
+        "Failed to {action} {id}: {}. To unregister the controller from the cluster, run \
+         `kafka-cluster.sh unregister-controller --id {id}`.",
+        cause.message()
+    ))
 }
 
 fn not_of_a_controller(why: &str) -> Exception {
