@@ -29,7 +29,12 @@ impl KafkaRelease {
     }
 
     /// The directory with the jars of this release.
+    /// `PROTOCOL_TESTS_KAFKA_JARS` puts another release in the place of the newest.
     pub fn jars(self) -> PathBuf {
+        let given = std::env::var_os("PROTOCOL_TESTS_KAFKA_JARS");
+        if let Some(jars) = given.filter(|_| self == Self::V4_4) {
+            return jars.into();
+        }
         let jars = tools_dir().join(match self {
             Self::V4_1 => "kafka",
             Self::V4_4 => "kafka-4.4",

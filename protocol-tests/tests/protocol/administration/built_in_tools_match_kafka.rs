@@ -194,7 +194,8 @@ fn directories_are_formatted_as_with_kafka_storage() {
         &steps,
         |broker, text| {
             let text = mask_after(&mask(broker, text), "directory.id=");
-            // Kafka's tool also knows the next release.
+            // Both tools know releases after 4.1.
+            let text = text.replace("4.4-IV2", "4.1-IV1").replace("to 33", "to 27");
             let text = text.replace("4.2-IV1", "4.1-IV1").replace("to 29", "to 27");
             // The lines of usages and errors are wrapped.
             let words: Vec<&str> = text.split_whitespace().collect();

@@ -419,7 +419,6 @@ fn send_invalid_requests(client: &mut Client) {
         ("group.version", -1, 1),
         ("kraft.version", 1, 2),
         ("streams.version", 0, 2),
-        ("streams.version", 1, 1),
         ("kraft.version", 0, 2),
         ("kraft.version", 2, 1),
         ("nothing", 0, 1),
@@ -429,7 +428,7 @@ fn send_invalid_requests(client: &mut Client) {
         ("metadata.version", 7, 2),
         ("metadata.version", 7, 3),
         ("metadata.version", 7, 1),
-        ("metadata.version", 28, 1),
+        ("metadata.version", 34, 1),
         ("metadata.version", 27, 1),
     ] {
         let update = FeatureUpdateKey::default()

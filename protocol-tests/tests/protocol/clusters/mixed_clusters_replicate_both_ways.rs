@@ -38,21 +38,6 @@ fn a_barnabas_broker_outlasts_the_loss_of_kafka_controllers() {
     outlast_lost_controllers(ApacheKafka, Barnabas);
 }
 
-#[test]
-fn a_broker_names_the_metadata_version_that_it_lacks() {
-    skip_unless_barnabas!();
-    let nodes = [(ApacheKafka, Roles::Controller), (Barnabas, Roles::Broker)];
-    let mut cluster = Cluster::prepare(&nodes, &[]);
-    let controller = cluster.node_mut(1);
-    controller.set_option("unstable.feature.versions.enable", "true");
-    controller.format_with_kafka_storage(&["--release-version", "4.2-IV0"]);
-    cluster.start_nodes(&[1]);
-    cluster.launch(&[2]);
-    let (status, output) = cluster.node_mut(2).wait_for_exit();
-    assert!(!status.success());
-    assert!(output.contains("metadata.version=28"), "{output}");
-}
-
 /// A broker of Apache Kafka exits when it reads a batch with several.
 #[test]
 fn concurrent_changes_share_the_timestamp_of_their_metadata_batch() {

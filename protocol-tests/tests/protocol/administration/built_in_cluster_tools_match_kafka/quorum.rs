@@ -16,10 +16,13 @@ fn wrong_arguments_get_the_messages_of_kafkas_tools() {
     skip_unless_barnabas!();
     compare("built_in_cluster_arguments", SOURCE, |session| {
         let node = Broker::prepare(&[]);
-        // The parser of ids has its own words, and Kafka's tool also knows the next release.
+        // The parser of ids has its own words, and both tools know releases after 4.1.
         session.mask = |text| match text.split_once("parse --controller-directory-id: ") {
             Some((before, _)) => format!("{before}\n"),
-            None => text.replace("4.2-IV1", "4.1-IV1"),
+            None => text
+                .replace(", 4.2-IV0, 4.2-IV1, 4.3-IV0, 4.4-IV0, 4.4-IV1, 4.4-IV2", "")
+                .replace("4.4-IV2", "4.1-IV1")
+                .replace("4.2-IV1", "4.1-IV1"),
         };
         for line in PARSER_ERRORS {
             session.run_alone(line);
@@ -45,7 +48,7 @@ fn wrong_arguments_get_the_messages_of_kafkas_tools() {
 /// The parser of these two tools ends the process at a mistake.
 const PARSER_ERRORS: [&str; 4] = [
     "kafka-cluster cluster-id",
-    "kafka-cluster unreg -b 127.0.0.1:1",
+    "kafka-cluster unregister -b 127.0.0.1:1",
     "kafka-features --bootstrap-server 127.0.0.1:1 d",
     "kafka-features version-mapping",
 ];
