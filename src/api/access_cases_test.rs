@@ -41,16 +41,15 @@ use crate::base::{LeaderEpoch, TopicId};
 use crate::coordinator::share_state::{
     DeleteState, InitializeState, ReadState, ReadSummary, SharePartitionKey, StateCall, WriteState,
 };
-use crate::protocol::newer::unregister_controller::UnregisterControllerRequest;
-use crate::protocol::newer::log_dirs::DescribeLogDirsRequest;
-use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
 use crate::protocol::error::ErrorCode::{
     self, ClusterAuthorizationFailed, DelegationTokenAuthorizationFailed, GroupAuthorizationFailed,
     TopicAuthorizationFailed, TransactionalIdAuthorizationFailed,
 };
 use crate::protocol::newer::add_voter::AddRaftVoterRequest;
+use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
 use crate::protocol::newer::delete_groups::DeleteGroupsRequest;
 use crate::protocol::newer::list_offsets::ListOffsetsRequest;
+use crate::protocol::newer::log_dirs::DescribeLogDirsRequest;
 use crate::protocol::newer::offsets::{
     OffsetCommitRequest, OffsetCommitRequestTopic, OffsetFetchRequest, OffsetFetchRequestGroup,
     OffsetFetchRequestTopic, TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic,
@@ -71,6 +70,7 @@ use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
 use crate::protocol::newer::txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
+use crate::protocol::newer::unregister_controller::UnregisterControllerRequest;
 use crate::protocol::voter::VoterMessageRequest;
 
 pub(super) fn request_frame<R: Request>(request: &R, version: i16) -> Bytes {

@@ -2,10 +2,11 @@
 
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AllocateProducerIdsRequest, AlterPartitionRequest,
-    AlterShareGroupOffsetsRequest, AssignReplicasToDirsRequest, BrokerRegistrationRequest, ConsumerGroupHeartbeatRequest, ControllerRegistrationRequest,
-    DeleteShareGroupOffsetsRequest, DescribeAclsRequest, DescribeClusterRequest,
-    DescribeDelegationTokenRequest, EndTxnRequest, EnvelopeRequest, ExpireDelegationTokenRequest,
-    FetchSnapshotRequest, GetTelemetrySubscriptionsRequest, HeartbeatRequest, LeaveGroupRequest,
+    AlterShareGroupOffsetsRequest, AssignReplicasToDirsRequest, BrokerRegistrationRequest,
+    ConsumerGroupHeartbeatRequest, ControllerRegistrationRequest, DeleteShareGroupOffsetsRequest,
+    DescribeAclsRequest, DescribeClusterRequest, DescribeDelegationTokenRequest, EndTxnRequest,
+    EnvelopeRequest, ExpireDelegationTokenRequest, FetchSnapshotRequest,
+    GetTelemetrySubscriptionsRequest, HeartbeatRequest, LeaveGroupRequest,
     ListConfigResourcesRequest, ListGroupsRequest, ListTransactionsRequest, OffsetDeleteRequest,
     PushTelemetryRequest, RemoveRaftVoterRequest, RenewDelegationTokenRequest,
     SaslAuthenticateRequest, SaslHandshakeRequest, ShareGroupHeartbeatRequest, SyncGroupRequest,

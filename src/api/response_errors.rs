@@ -3,14 +3,13 @@
 // The imports by name replace the responses of which the crate lacks a version.
 use kafka_protocol::messages::*;
 
-use crate::protocol::newer::unregister_controller::UnregisterControllerResponse;
-use crate::protocol::newer::log_dirs::DescribeLogDirsResponse;
-use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatResponse;
 use crate::protocol::fetch::FetchResponseFrame;
 use crate::protocol::newer::add_voter::AddRaftVoterResponse;
 use crate::protocol::newer::api_versions::ApiVersionsResponse;
+use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatResponse;
 use crate::protocol::newer::delete_groups::DeleteGroupsResponse;
 use crate::protocol::newer::list_offsets::ListOffsetsResponse;
+use crate::protocol::newer::log_dirs::DescribeLogDirsResponse;
 use crate::protocol::newer::offsets::TxnOffsetCommitResponse;
 use crate::protocol::newer::share_acknowledge::ShareAcknowledgeResponse;
 use crate::protocol::newer::share_offsets::DescribeShareGroupOffsetsResponse;
@@ -19,6 +18,7 @@ use crate::protocol::newer::streams_describe::{
 };
 use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatResponse;
 use crate::protocol::newer::txn_markers::WriteTxnMarkersResponse;
+use crate::protocol::newer::unregister_controller::UnregisterControllerResponse;
 use crate::protocol::produce::ProduceResponseFrame;
 use crate::protocol::share_fetch_frame::ShareFetchFrame;
 use crate::protocol::simple_fetch::SimpleFetchResponse;

@@ -6,12 +6,13 @@ use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AllocateProducerIdsRequest,
     AlterClientQuotasRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest,
     AlterPartitionRequest, AlterReplicaLogDirsRequest, AlterShareGroupOffsetsRequest,
-    AlterUserScramCredentialsRequest, AssignReplicasToDirsRequest, BrokerRegistrationRequest, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest,
-    ControllerRegistrationRequest, CreateAclsRequest, CreateDelegationTokenRequest,
-    CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteRecordsRequest,
-    DeleteShareGroupOffsetsRequest, DeleteTopicsRequest, DescribeAclsRequest,
-    DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest,
-    DescribeDelegationTokenRequest, DescribeGroupsRequest, DescribeProducersRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest,
+    AlterUserScramCredentialsRequest, AssignReplicasToDirsRequest, BrokerRegistrationRequest,
+    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, ControllerRegistrationRequest,
+    CreateAclsRequest, CreateDelegationTokenRequest, CreatePartitionsRequest, CreateTopicsRequest,
+    DeleteAclsRequest, DeleteRecordsRequest, DeleteShareGroupOffsetsRequest, DeleteTopicsRequest,
+    DescribeAclsRequest, DescribeClientQuotasRequest, DescribeClusterRequest,
+    DescribeConfigsRequest, DescribeDelegationTokenRequest, DescribeGroupsRequest,
+    DescribeProducersRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest,
     DescribeTransactionsRequest, DescribeUserScramCredentialsRequest, ElectLeadersRequest,
     EndTxnRequest, EnvelopeRequest, EnvelopeResponse, ExpireDelegationTokenRequest, FetchRequest,
     FetchSnapshotRequest, FindCoordinatorRequest, GetTelemetrySubscriptionsRequest,
@@ -39,14 +40,13 @@ use super::{
 use crate::coordinator::share_state::{
     DeleteState, InitializeState, ReadState, ReadSummary, WriteState,
 };
-use crate::protocol::newer::unregister_controller::UnregisterControllerRequest;
-use crate::protocol::newer::log_dirs::DescribeLogDirsRequest;
-use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
 use crate::protocol::error::Refusal;
 use crate::protocol::newer::add_voter::AddRaftVoterRequest;
 use crate::protocol::newer::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
 use crate::protocol::newer::delete_groups::DeleteGroupsRequest;
 use crate::protocol::newer::list_offsets::ListOffsetsRequest;
+use crate::protocol::newer::log_dirs::DescribeLogDirsRequest;
 use crate::protocol::newer::offsets::{
     OffsetCommitRequest, OffsetFetchRequest, TxnOffsetCommitRequest,
 };
@@ -61,6 +61,7 @@ use crate::protocol::newer::streams_describe::{
 };
 use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
 use crate::protocol::newer::txn_markers::WriteTxnMarkersRequest;
+use crate::protocol::newer::unregister_controller::UnregisterControllerRequest;
 use crate::protocol::voter::VoterMessageRequest;
 
 macro_rules! apis {

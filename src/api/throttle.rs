@@ -8,24 +8,24 @@ use kafka_protocol::messages::{
     AddOffsetsToTxnResponse, AddPartitionsToTxnResponse, AllocateProducerIdsResponse,
     AlterConfigsResponse, AlterPartitionReassignmentsResponse, AlterPartitionResponse,
     AlterReplicaLogDirsResponse, AlterShareGroupOffsetsResponse, AlterUserScramCredentialsResponse,
-    AssignReplicasToDirsResponse, BrokerRegistrationResponse,
-    ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatResponse, ControllerRegistrationResponse,
-    CreateAclsResponse, CreateDelegationTokenResponse, CreatePartitionsResponse,
-    CreateTopicsResponse, DeleteAclsResponse, DeleteRecordsResponse,
-    DeleteShareGroupOffsetsResponse, DeleteTopicsResponse, DescribeAclsResponse,
-    DescribeClientQuotasResponse, DescribeClusterResponse, DescribeConfigsResponse,
-    DescribeDelegationTokenResponse, DescribeGroupsResponse, DescribeProducersResponse, DescribeQuorumResponse, DescribeTopicPartitionsResponse,
-    DescribeTransactionsResponse, DescribeUserScramCredentialsResponse, ElectLeadersResponse,
-    EndTxnResponse, EnvelopeResponse, ExpireDelegationTokenResponse, FetchResponse,
-    FetchSnapshotResponse, FindCoordinatorResponse, GetTelemetrySubscriptionsResponse,
-    HeartbeatResponse, IncrementalAlterConfigsResponse, InitProducerIdResponse, JoinGroupResponse,
-    LeaveGroupResponse, ListConfigResourcesResponse, ListGroupsResponse,
-    ListPartitionReassignmentsResponse, ListTransactionsResponse, MetadataResponse,
-    OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse, OffsetForLeaderEpochResponse,
-    PushTelemetryResponse, RemoveRaftVoterResponse, RenewDelegationTokenResponse,
-    SaslAuthenticateResponse, SaslHandshakeResponse, ShareGroupDescribeResponse,
-    ShareGroupHeartbeatResponse, SyncGroupResponse, UnregisterBrokerResponse,
-    UpdateFeaturesResponse,
+    AssignReplicasToDirsResponse, BrokerRegistrationResponse, ConsumerGroupDescribeResponse,
+    ConsumerGroupHeartbeatResponse, ControllerRegistrationResponse, CreateAclsResponse,
+    CreateDelegationTokenResponse, CreatePartitionsResponse, CreateTopicsResponse,
+    DeleteAclsResponse, DeleteRecordsResponse, DeleteShareGroupOffsetsResponse,
+    DeleteTopicsResponse, DescribeAclsResponse, DescribeClientQuotasResponse,
+    DescribeClusterResponse, DescribeConfigsResponse, DescribeDelegationTokenResponse,
+    DescribeGroupsResponse, DescribeProducersResponse, DescribeQuorumResponse,
+    DescribeTopicPartitionsResponse, DescribeTransactionsResponse,
+    DescribeUserScramCredentialsResponse, ElectLeadersResponse, EndTxnResponse, EnvelopeResponse,
+    ExpireDelegationTokenResponse, FetchResponse, FetchSnapshotResponse, FindCoordinatorResponse,
+    GetTelemetrySubscriptionsResponse, HeartbeatResponse, IncrementalAlterConfigsResponse,
+    InitProducerIdResponse, JoinGroupResponse, LeaveGroupResponse, ListConfigResourcesResponse,
+    ListGroupsResponse, ListPartitionReassignmentsResponse, ListTransactionsResponse,
+    MetadataResponse, OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse,
+    OffsetForLeaderEpochResponse, PushTelemetryResponse, RemoveRaftVoterResponse,
+    RenewDelegationTokenResponse, SaslAuthenticateResponse, SaslHandshakeResponse,
+    ShareGroupDescribeResponse, ShareGroupHeartbeatResponse, SyncGroupResponse,
+    UnregisterBrokerResponse, UpdateFeaturesResponse,
 };
 use kafka_protocol::messages::{AlterClientQuotasResponse, ProduceRequest};
 use kafka_protocol::protocol::Request;
@@ -34,14 +34,13 @@ use tracing::debug;
 
 use super::summary::RequestSummary;
 use crate::os::clock;
-use crate::protocol::newer::unregister_controller::UnregisterControllerResponse;
-use crate::protocol::newer::log_dirs::DescribeLogDirsResponse;
-use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatResponse;
 use crate::protocol::fetch::FetchResponseFrame;
 use crate::protocol::newer::add_voter::AddRaftVoterResponse;
 use crate::protocol::newer::api_versions::ApiVersionsResponse;
+use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatResponse;
 use crate::protocol::newer::delete_groups::DeleteGroupsResponse;
 use crate::protocol::newer::list_offsets::ListOffsetsResponse;
+use crate::protocol::newer::log_dirs::DescribeLogDirsResponse;
 use crate::protocol::newer::offsets::TxnOffsetCommitResponse;
 use crate::protocol::newer::share_acknowledge::ShareAcknowledgeResponse;
 use crate::protocol::newer::share_offsets::DescribeShareGroupOffsetsResponse;
@@ -50,6 +49,7 @@ use crate::protocol::newer::streams_describe::{
 };
 use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatResponse;
 use crate::protocol::newer::txn_markers::WriteTxnMarkersResponse;
+use crate::protocol::newer::unregister_controller::UnregisterControllerResponse;
 use crate::protocol::produce::ProduceResponseFrame;
 use crate::protocol::share_fetch_frame::ShareFetchFrame;
 use crate::protocol::simple_fetch::SimpleFetchResponse;

@@ -9,9 +9,8 @@ use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AlterPartitionRequest, AssignReplicasToDirsRequest,
-    BrokerRegistrationRequest, ControllerRegistrationRequest,
-    CreateTopicsRequest, DescribeAclsRequest, DescribeQuorumRequest, EnvelopeRequest,
-    UpdateFeaturesRequest,
+    BrokerRegistrationRequest, ControllerRegistrationRequest, CreateTopicsRequest,
+    DescribeAclsRequest, DescribeQuorumRequest, EnvelopeRequest, UpdateFeaturesRequest,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use parking_lot::Mutex;
@@ -23,8 +22,8 @@ use super::error::ClientError;
 use super::node::{HostAndPort, NodeConnector};
 use crate::base::{Backoff, LeaderEpoch, NodeId};
 use crate::os::clock;
-use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
 use crate::protocol::error::ErrorCode;
+use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
 
 /// The most connections of a channel. Further requests wait for one of them.
 const CONNECTIONS_MAX: usize = 4;

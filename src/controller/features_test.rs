@@ -8,7 +8,8 @@ use crate::protocol::error::ErrorCode;
 
 use super::features;
 use super::requests::{
-    AssignReplicas, FeatureUpdate, RegisterController, UnregisterController, UpdateFeatures, UpgradeType,
+    AssignReplicas, FeatureUpdate, RegisterController, UnregisterController, UpdateFeatures,
+    UpgradeType,
 };
 use super::testkit::{
     TestCluster, cluster_at_metadata_version, directory_id, new_cluster, new_topic, uuid,

@@ -127,9 +127,10 @@ impl Controller {
             Event::RegisterController(e) => {
                 answer(state.register_controller(e), Answer::RegisterController)
             }
-            Event::UnregisterController(e) => {
-                answer(state.unregister_controller(&e), Answer::UnregisterController)
-            }
+            Event::UnregisterController(e) => answer(
+                state.unregister_controller(&e),
+                Answer::UnregisterController,
+            ),
             Event::CreateTopics(e) => answer(state.create_topics(now, &e), Answer::CreateTopics),
             Event::DeleteTopics(e) => answer(state.delete_topics(now, &e), Answer::DeleteTopics),
             Event::CreatePartitions(e) => {

@@ -52,7 +52,12 @@ pub(super) struct Lifecycle {
 
 impl Lifecycle {
     /// Sends heartbeats until the node stops. The broker stays fenced for now.
-    pub(super) fn start(node: &NodeParts, channel: ControllerChannel, epoch: i64, replicas: Arc<ReplicaManager>) -> Self {
+    pub(super) fn start(
+        node: &NodeParts,
+        channel: ControllerChannel,
+        epoch: i64,
+        replicas: Arc<ReplicaManager>,
+    ) -> Self {
         let config = node.options.startup_config();
         let responses = watch::Sender::default();
         let lifecycle = Self {
@@ -189,8 +194,7 @@ impl Heartbeats {
             } else {
                 self.interval
             };
-            self.wait_until_due(interval, &request, &unfenced)
-                .await;
+            self.wait_until_due(interval, &request, &unfenced).await;
         }
     }
 

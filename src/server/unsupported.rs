@@ -5,8 +5,8 @@ use tracing::warn;
 
 use crate::config::BrokerConfig;
 use crate::metadata::image::MetadataImage;
-use crate::metadata::version::MetadataVersion;
 use crate::metadata::image::configs::{DynamicOptions, Resource, ResourceType};
+use crate::metadata::version::MetadataVersion;
 
 /// The number of names that one warning lists.
 const MAX_NAMES: usize = 10;

@@ -8,8 +8,8 @@
 use std::sync::Arc;
 
 use kafka_protocol::messages::{
-    BrokerRegistrationRequest,
-    BrokerRegistrationResponse, ControllerRegistrationRequest, ControllerRegistrationResponse,
+    BrokerRegistrationRequest, BrokerRegistrationResponse, ControllerRegistrationRequest,
+    ControllerRegistrationResponse,
 };
 use tracing::warn;
 
@@ -17,11 +17,15 @@ use crate::api::controller::ControllerContext;
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::error_message;
 use crate::base::{DirectoryId, LockId, NodeId};
-use crate::controller::requests::{Heartbeat, RegisterBroker, RegisterController, UnregisterController};
+use crate::controller::requests::{
+    Heartbeat, RegisterBroker, RegisterController, UnregisterController,
+};
 use crate::metadata::record::{Endpoint, FeatureRange};
-use crate::protocol::newer::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::newer::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use crate::protocol::newer::unregister_controller::{
+    UnregisterControllerRequest, UnregisterControllerResponse,
+};
 use crate::protocol::tags;
 use crate::security::acl::Operation;
 

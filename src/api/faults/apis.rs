@@ -13,18 +13,18 @@ use super::selection::{Part, PartKinds};
 use crate::api::context::RequestContext;
 use crate::api::serve::Refuse;
 use crate::metadata::image::configs::ResourceType;
-use crate::protocol::newer::unregister_controller::UnregisterControllerRequest;
-use crate::protocol::newer::log_dirs::DescribeLogDirsRequest;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::newer::add_voter::AddRaftVoterRequest;
 use crate::protocol::newer::api_versions::ApiVersionsRequest;
 use crate::protocol::newer::delete_groups::DeleteGroupsRequest;
 use crate::protocol::newer::list_offsets::ListOffsetsRequest;
+use crate::protocol::newer::log_dirs::DescribeLogDirsRequest;
 use crate::protocol::newer::offsets::{OffsetCommitRequest, TxnOffsetCommitRequest};
 use crate::protocol::newer::streams_describe::{
     StreamsGroupDescribeRequest, StreamsGroupTopologyDescriptionUpdateRequest,
 };
 use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
+use crate::protocol::newer::unregister_controller::UnregisterControllerRequest;
 
 const TRANSACTION: Field = Field::TransactionalId;
 

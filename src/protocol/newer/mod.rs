@@ -24,9 +24,9 @@ pub(crate) mod add_voter;
 mod api;
 pub(crate) mod api_versions;
 pub(crate) mod broker_heartbeat;
-pub(crate) mod log_dirs;
 pub(crate) mod delete_groups;
 pub(crate) mod list_offsets;
+pub(crate) mod log_dirs;
 #[cfg(test)]
 mod newer_test;
 pub(crate) mod offsets;

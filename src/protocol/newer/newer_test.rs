@@ -11,10 +11,9 @@ use super::add_voter::AddRaftVoterRequest;
 use super::api::LIMITS;
 use super::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use super::broker_heartbeat::BrokerHeartbeatRequest;
-use super::log_dirs::DescribeLogDirsRequest;
-use super::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
 use super::delete_groups::DeleteGroupsRequest;
 use super::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
+use super::log_dirs::DescribeLogDirsRequest;
 use super::offsets::{
     OffsetCommitRequest, OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic,
     TxnOffsetCommitRequest,
@@ -30,6 +29,7 @@ use super::streams_describe::{
 };
 use super::streams_heartbeat::StreamsGroupHeartbeatRequest;
 use super::txn_markers::{WritableTxnMarker, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
+use super::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
 use crate::base::varint;
 use crate::os::random::TestRng;
 use crate::protocol::inspect::{Content, Inspect};

@@ -40,12 +40,35 @@ fn assert_newer_records_are_refused(node: &mut Broker) {
     let segment = log.join("00000000000000000000.log");
     let original = fs::read(&segment).unwrap();
     let mut batches = RecordBatchDecoder::decode_all(&mut bytes::Bytes::from(original.clone()));
-    let last = batches.as_mut().unwrap().pop().unwrap().records.pop().unwrap();
+    let last = batches
+        .as_mut()
+        .unwrap()
+        .pop()
+        .unwrap()
+        .records
+        .pop()
+        .unwrap();
     for (value, lacking, way_out) in [
-        (level("metadata.version", 34), "metadata.version 34", "--feature metadata.version=33"),
-        (level("share.version", 3), "share.version 3", "--feature share.version=2"),
-        (level("future.version", 1), "feature future.version", "--feature future.version=0"),
-        (vec![1, 99, 0, 0], "type 99 in version 0", "a newer release of Barnabas"),
+        (
+            level("metadata.version", 34),
+            "metadata.version 34",
+            "--feature metadata.version=33",
+        ),
+        (
+            level("share.version", 3),
+            "share.version 3",
+            "--feature share.version=2",
+        ),
+        (
+            level("future.version", 1),
+            "feature future.version",
+            "--feature future.version=0",
+        ),
+        (
+            vec![1, 99, 0, 0],
+            "type 99 in version 0",
+            "a newer release of Barnabas",
+        ),
     ] {
         let batch = encode_batch(&[Record {
             offset: last.offset + 1,
@@ -98,7 +121,10 @@ fn the_cluster_and_the_directories_of_the_next_release_are_refused() {
     let controller = cluster.node_mut(1);
     controller.format_with_kafka_storage(&["--release-version", "4.5-IV0"]);
     controller.switch_to(Barnabas);
-    assert_refused(controller, &["metadata.version 34", "--release-version 4.4"]);
+    assert_refused(
+        controller,
+        &["metadata.version 34", "--release-version 4.4"],
+    );
     controller.switch_to(ApacheKafka);
     controller.restart();
 

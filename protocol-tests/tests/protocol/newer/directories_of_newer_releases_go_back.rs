@@ -47,7 +47,10 @@ fn prepare() -> Broker {
 /// The release whose jars run.
 fn live_release() -> &'static str {
     let jars = names_in(&KafkaRelease::V4_4.jars());
-    let has = |it: &&str| jars.iter().any(|jar| jar.starts_with(&format!("kafka-clients-{it}.")));
+    let has = |it: &&str| {
+        jars.iter()
+            .any(|jar| jar.starts_with(&format!("kafka-clients-{it}.")))
+    };
     RELEASES.map(|it| it.0).into_iter().find(has).unwrap()
 }
 
@@ -59,7 +62,9 @@ fn archive(release: &str) -> PathBuf {
 fn assert_default_levels(client: &mut Connection, release: &str) {
     let (_, metadata, share) = RELEASES.into_iter().find(|it| it.0 == release).unwrap();
     let features = client.call(4, &api_versions()).finalized_features;
-    let levels = features.iter().map(|it| (it.name.as_str(), it.max_version_level));
+    let levels = features
+        .iter()
+        .map(|it| (it.name.as_str(), it.max_version_level));
     let expected = BTreeMap::from([
         ("eligible.leader.replicas.version", 1),
         ("group.version", 1),
@@ -92,7 +97,10 @@ fn write(client: &mut Connection, name: &str) {
     assert_eq!(client.call(1, &join).error_code, 0);
     set_start_offset(client, &format!("share-{name}"), (name, 0), 2);
 
-    acls::create(client, [acls::acl(&format!("Allow Read Topic other-{name}"))]);
+    acls::create(
+        client,
+        [acls::acl(&format!("Allow Read Topic other-{name}"))],
+    );
     let user = ScramCredentialUpsertion::default()
         .with_name(str_bytes(name))
         .with_mechanism(1)
@@ -178,7 +186,15 @@ fn the_built_in_format_gives_the_levels_of_a_release() {
     for (release, ..) in RELEASES {
         let mut broker = prepare();
         let config = broker.write_properties();
-        let arguments = ["format", "-t", "cluster", "-c", utf8(&config), "-r", release];
+        let arguments = [
+            "format",
+            "-t",
+            "cluster",
+            "-c",
+            utf8(&config),
+            "-r",
+            release,
+        ];
         run_built_in_tool("storage", &arguments, b"").expect_success();
         broker.restart();
         assert_default_levels(&mut Connection::open(&broker), release);

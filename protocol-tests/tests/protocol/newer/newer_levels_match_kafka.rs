@@ -6,7 +6,9 @@ use std::path::Path;
 use kafka_protocol::messages::ControllerRegistrationRequest;
 use kafka_protocol::messages::controller_registration_request::Listener;
 use protocol_tests::built_in_tools::{assert_same_output_for, run_built_in_steps};
-use protocol_tests::log_dirs::{move_replica, names_in, other_dir, prepare_with_two_log_dirs, utf8};
+use protocol_tests::log_dirs::{
+    move_replica, names_in, other_dir, prepare_with_two_log_dirs, utf8,
+};
 use protocol_tests::recording::assert_same_as_kafka;
 use protocol_tests::stock::{StockTools, calls, step};
 use protocol_tests::tool_comparison::{ToolSession, tools_key};
@@ -24,7 +26,10 @@ fn is_cordoned(client: &mut Connection, dir: &Path) -> bool {
     client.send(&raw_frame(35, 5, true, &[1, 0])).unwrap();
     let response = client.receive().unwrap().unwrap();
     let path = utf8(dir).as_bytes();
-    let at = response.windows(path.len()).position(|it| it == path).unwrap();
+    let at = response
+        .windows(path.len())
+        .position(|it| it == path)
+        .unwrap();
     // An empty list of topics and two sizes lie between the path and the flag.
     response[at + path.len() + 17] == 1
 }
@@ -69,7 +74,11 @@ fn cordon(broker: &Broker, session: &mut ToolSession) {
     assert!(!is_cordoned(client, &other));
     client.create_topic_with_leaders("t", 3);
     wait_until("the other directory has all replicas", || {
-        names_in(&other).iter().filter(|it| it.starts_with("t-")).count() == 3
+        names_in(&other)
+            .iter()
+            .filter(|it| it.starts_with("t-"))
+            .count()
+            == 3
     });
     assert_eq!(move_replica(client, "t", utf8(&data)), 39);
 
@@ -148,12 +157,18 @@ fn the_built_in_tools_print_what_those_of_kafka_print() {
 
     broker.stop();
     let log = "{directory}/data/__cluster_metadata-0/00000000000000000000.log";
-    let dump = step(&format!("kafka-dump-log --cluster-metadata-decoder --files {log}"));
+    let dump = step(&format!(
+        "kafka-dump-log --cluster-metadata-decoder --files {log}"
+    ));
     let newer_records = |_: &Broker, text: &str| {
-        let lines = text.lines().filter(|it| it.contains("BROKER_") || it.contains("UNREGISTER"));
+        let lines = text
+            .lines()
+            .filter(|it| it.contains("BROKER_") || it.contains("UNREGISTER"));
         lines.collect::<Vec<_>>().join("\n")
     };
-    let printed = run_built_in_steps(&broker, std::slice::from_ref(&dump)).remove(0).stdout;
+    let printed = run_built_in_steps(&broker, std::slice::from_ref(&dump))
+        .remove(0)
+        .stdout;
     assert!(printed.contains("cordonedLogDirs") && printed.contains("UNREGISTER_CONTROLLER"));
     assert_same_output_for(&broker, &mut tools, &[dump], newer_records);
 }
