@@ -31,6 +31,8 @@ pub(crate) struct Rehearsal {
     pub(crate) refusals: Vec<(Step, String)>,
     /// The metadata in the directories; `None` if these are refused or not formatted.
     pub(crate) metadata: Option<MetadataImage>,
+    /// Whether a start would be refused only because the directories are not formatted.
+    pub(crate) cannot_format: bool,
     /// The parts of the metadata log that could not be read.
     pub(crate) damage: Vec<String>,
 }
@@ -59,7 +61,10 @@ impl Rehearsal {
         let is_formatted = Disk.exists(&dir.join(META_PROPERTIES));
         let plan = match preflight::check(config) {
             // The file may be checked on another machine than that of its node.
-            Err(fault) if !is_formatted && is_about_formatting(&fault) => return None,
+            Err(fault) if !is_formatted && is_about_formatting(&fault) => {
+                self.cannot_format = true;
+                return None;
+            }
             checked => self.note(Step::Directories, checked)?,
         };
         if is_formatted {

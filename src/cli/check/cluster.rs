@@ -174,13 +174,19 @@ fn check_options(entries: Vec<DescribeConfigsResourceResult>, place: &str, repor
     for entry in entries {
         let name = entry.name.to_string();
         if dynamic.map(ConfigSource::id).contains(&entry.config_source) {
-            options::check_dynamic_option(&name, place, report);
+            if options::applies_only_from_file(&name) {
+                let problem = format!("{name} was set at run time, and must be in the file too");
+                report.add_hidden(place, problem);
+            }
         } else if entry.config_source != ConfigSource::StaticBroker.id() {
             continue;
         }
         if let Some(value) = entry.value {
             options.values.insert(name, value.to_string());
         } else if entry.is_sensitive {
+            if options::names_class(&name) {
+                report.add_hidden(place, format!("the node does not show the class in {name}"));
+            }
             options.hidden.insert(name);
         }
     }
@@ -352,6 +358,39 @@ mod tests {
         let mut report = Report::default();
         check_release(&versions, "broker 1", &mut report);
         (report.exit_code(), report.to_string())
+    }
+
+    #[test]
+    fn hidden_classes_and_dynamic_logins_need_the_file_of_the_node() {
+        let jaas = "listener.name.a.plain.sasl.jaas.config";
+        let validator = "listener.name.a.oauthbearer.sasl.oauthbearer.jwt.validator.class";
+        for (name, source, has_file, code) in [
+            (
+                "config.providers.v.class",
+                ConfigSource::StaticBroker,
+                false,
+                2,
+            ),
+            (
+                "config.providers.v.class",
+                ConfigSource::StaticBroker,
+                true,
+                0,
+            ),
+            (validator, ConfigSource::StaticBroker, false, 2),
+            (jaas, ConfigSource::StaticBroker, false, 0),
+            (jaas, ConfigSource::DynamicBroker, false, 2),
+        ] {
+            let entry = DescribeConfigsResourceResult::default()
+                .with_name(name.into())
+                .with_value(None)
+                .with_is_sensitive(true)
+                .with_config_source(source.id());
+            let mut report = Report::default();
+            report.has_file = has_file;
+            check_options(vec![entry], "broker 1", &mut report);
+            assert_eq!(report.exit_code(), code, "{name}: {report}");
+        }
     }
 
     #[test]

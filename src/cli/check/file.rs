@@ -126,7 +126,10 @@ fn check_directories(config: &BrokerConfig, rehearsal: &Rehearsal, report: &mut 
             ),
             Ok(Some(_)) => {}
             Ok(None) => report.add(
-                Severity::Warning,
+                match rehearsal.cannot_format {
+                    true => Severity::Unchecked,
+                    false => Severity::Warning,
+                },
                 dir,
                 "the directory is not formatted, so no stored levels or topics were checked in it",
                 "If the node has data, run the check on its machine with its disks mounted, or \
@@ -142,11 +145,12 @@ fn check_directories(config: &BrokerConfig, rehearsal: &Rehearsal, report: &mut 
         report.add_subject(format!("the metadata in {metadata_dir}"));
         let levels: Vec<_> = image.features.enabled_levels().collect();
         metadata::check_levels(&levels, &metadata_dir, report);
-        check_stored_options(image, config.node_id, report);
+        check_stored_options(image, config, report);
     }
 }
 
-fn check_stored_options(image: &MetadataImage, node_id: i32, report: &mut Report) {
+fn check_stored_options(image: &MetadataImage, config: &BrokerConfig, report: &mut Report) {
+    let node_id = config.node_id;
     let own_node = Resource::new(ResourceType::Broker, node_id.to_string());
     for (resource, values) in image.configs.sorted() {
         let node = if *resource == own_node {
@@ -157,9 +161,7 @@ fn check_stored_options(image: &MetadataImage, node_id: i32, report: &mut Report
             metadata::check_resource(resource, values, report);
             continue;
         };
-        for name in values.keys() {
-            options::check_dynamic_option(name, &node, report);
-        }
+        compare_with_file(values, &config.given, &node, report);
         let mut options = NodeOptions {
             node,
             values: without_placeholders(values),
@@ -167,5 +169,42 @@ fn check_stored_options(image: &MetadataImage, node_id: i32, report: &mut Report
         };
         options.check_providers(report);
         options.check_each(report);
+    }
+}
+
+/// With the value of the file, a removed user or a closed listener would be back.
+fn compare_with_file(dynamic: &OptionValues, file: &OptionValues, node: &str, report: &mut Report) {
+    for (name, value) in dynamic {
+        let is_same = file.get(name).is_some_and(|it| it.trim() == value.trim());
+        if options::applies_only_from_file(name) && !is_same {
+            report.add(
+                Severity::Blocker,
+                node,
+                format!("{name} was set at run time, but a start uses the value of the file"),
+                "Write the same value into the file. If it has a placeholder, also delete the \
+                 option with kafka-configs.",
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_login_that_was_changed_at_run_time_must_be_in_the_file() {
+        let values = |text: &str| properties::last_values(&properties::parse_pairs(text));
+        let dynamic = values("listener.name.a.plain.sasl.jaas.config=s3\nmax.connections=5");
+        for (file, code) in [
+            ("", 1),
+            ("listener.name.a.plain.sasl.jaas.config=old", 1),
+            ("listener.name.a.plain.sasl.jaas.config=s3", 0),
+        ] {
+            let mut report = Report::default();
+            compare_with_file(&dynamic, &values(file), "broker 1", &mut report);
+            assert_eq!(report.exit_code(), code, "{file}");
+            assert!(!report.to_string().contains("s3"));
+        }
     }
 }

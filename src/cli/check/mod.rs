@@ -65,6 +65,7 @@ pub(super) fn run(args: CheckArgs) -> ExitCode {
             overrides: args.overrides,
             metrics: None,
         };
+        report.has_file = true;
         file::check(&start, &mut report);
     }
     tools::run_to_end(async {

@@ -261,14 +261,13 @@ fn check_mechanism(
     })
 }
 
-/// Warns of an option that was set at run time, but that a start reads only from its file.
-pub(super) fn check_dynamic_option(name: &str, place: &str, report: &mut Report) {
-    if ["listeners", "listener.security.protocol.map"].contains(&name) || is_sasl_option(name) {
-        report.add(
-            Severity::Warning,
-            place,
-            format_args!("{name} was set at run time, and applies only from server.properties"),
-            "Write the same value into the file of the node.",
-        );
-    }
+/// Whether a start reads an option only from its file, although Kafka changes it at run time.
+pub(super) fn applies_only_from_file(name: &str) -> bool {
+    ["listeners", "listener.security.protocol.map"].contains(&name) || is_sasl_option(name)
+}
+
+/// Whether the value of an option is the name of a Java class.
+pub(super) fn names_class(name: &str) -> bool {
+    (name.starts_with("config.providers.") && name.ends_with(".class"))
+        || find_option(name).is_some_and(|key| key.kind == ConfigType::Class)
 }

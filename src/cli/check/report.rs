@@ -42,6 +42,8 @@ struct Finding {
 pub(super) struct Report {
     /// What has been read.
     subjects: Vec<String>,
+    /// Whether the same run checks the file of a node.
+    pub(super) has_file: bool,
     findings: BTreeMap<Finding, Vec<String>>,
 }
 
@@ -68,6 +70,17 @@ impl Report {
         if places.last().is_none_or(|last| last != place) {
             places.push(place.to_owned());
         }
+    }
+
+    /// Adds what only the file of a running node can show. The file of one node in the same run
+    /// completes the check, and a warning reminds of the other files.
+    pub(super) fn add_hidden(&mut self, place: &str, problem: impl Display) {
+        let severity = match self.has_file {
+            true => Severity::Warning,
+            false => Severity::Unchecked,
+        };
+        let remedy = "Run the check on each of these nodes, with --config.";
+        self.add(severity, place, problem, remedy);
     }
 
     fn count(&self, severity: Severity) -> usize {

@@ -269,9 +269,11 @@ fn one_run_finds_the_blockers_of_options_and_directories() {
 fn a_file_is_checked_without_its_directories_which_are_not_created() {
     skip_unless_barnabas!();
     let cluster = Cluster::prepare(&[(BrokerKind::Barnabas, Roles::Both); 3], &[]);
-    let node = cluster.node(1);
-    check_file(node).expect(0, &["WARNING: the directory is not formatted"]);
-    assert!(!node.log_dir().exists());
+    // A member of a cluster would not start without its data, and a single node would.
+    for (node, code) in [(cluster.node(1), 2), (&Broker::prepare(&[]), 0)] {
+        check_file(node).expect(code, &["the directory is not formatted"]);
+        assert!(!node.log_dir().exists());
+    }
 }
 
 #[test]
