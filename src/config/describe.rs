@@ -337,7 +337,7 @@ pub(crate) fn describe_group(
     release: Release,
 ) -> Vec<ConfigEntry> {
     let describe = |key: &'static ConfigKey| {
-        if release >= Release::V4_3 {
+        if release >= Release::V4_3 && !key.synonyms.is_empty() {
             return inheriting_entry(key, (own, ConfigSource::Group), layers, config, release);
         }
         let value = effective_value(key, own, config, release);

@@ -20,7 +20,7 @@ use protocol_tests::recording::{Key, assert_same_as_kafka};
 use protocol_tests::stock::{ToolCall, calls, step, step_with_input};
 use protocol_tests::tool_comparison::{assert_same_tool_output, prepare_node};
 use protocol_tests::tool_steps::{mask, topics};
-use protocol_tests::topics::create_topic;
+use protocol_tests::topics::create_request;
 use protocol_tests::transcript::Transcript;
 use protocol_tests::wait::wait_until;
 use protocol_tests::wire::{Connection, batch, metadata, produce, str_bytes, topic_name};
@@ -76,7 +76,8 @@ fn newer_options_and_ranges_have_the_effects_of_kafka() {
         broker.restart();
         raise_level(&broker);
         let (client, mut transcript) = (&mut Connection::open(&broker), Transcript::default());
-        create_topic(client, "t", &[("max.decompressed.message.bytes", "100")]);
+        let limit = [("max.decompressed.message.bytes", "100")];
+        client.call(7, &create_request("t", 1, &limit));
         wait_until("the topic has a leader", || {
             client.try_produce("t", b"") == 0
         });
