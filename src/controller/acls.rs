@@ -27,8 +27,11 @@ impl ControllerState {
     ) -> ControllerResult<Vec<Result<(), Refusal>>> {
         let (mut records, mut results, mut added) = (Vec::new(), Vec::new(), HashSet::new());
         for acl in &request.acls {
-            let result =
-                validate_acl(acl).and_then(|()| validate_host(&acl.host, &self.image.features));
+            // A tool that applies its ACLs again may repeat one that an earlier release has stored.
+            let result = validate_acl(acl).and_then(|()| match self.image.acls.contains(acl) {
+                true => Ok(()),
+                false => validate_host(&acl.host, &self.image.features),
+            });
             if result.is_ok() && !self.image.acls.contains(acl) && added.insert(acl) {
                 if records.len() == MAX_RECORDS {
                     return Err(too_many_records());

@@ -155,7 +155,12 @@ impl MetadataImage {
             }
             Record::ClearElr(body) => self.topics.clear_elr(&body.topic_name, changes),
             Record::Config(body) => self.configs.set_option(body)?,
-            Record::FeatureLevel(body) => self.features.set_level(&body.name, body.feature_level),
+            Record::FeatureLevel(body) => {
+                self.features.set_level(&body.name, body.feature_level);
+                let level = self.features.metadata_version();
+                self.acls
+                    .set_ignores_ranges(level < MetadataVersion::CIDR_ACLS);
+            }
             Record::ClientQuota(body) => self.quotas.apply_quota_record(body),
             Record::ProducerIds(body) => self.next_producer_id = Some(body.next_producer_id),
             Record::AccessControlEntry(body) => acls::add_acl(&mut self.acls, body),

@@ -31,6 +31,8 @@ pub(crate) struct AclIndex {
     prefix_lengths: Arc<BTreeMap<(ResourceType, usize), u32>>,
     /// The number of ACLs with a range of addresses, for each [`Network::shape`].
     network_shapes: Arc<BTreeMap<(bool, u8), u32>>,
+    /// Whether ranges match no client, as in Kafka before 4.4.
+    ignores_ranges: bool,
     /// The ACLs that allow writing to topics, by the hash of their principal.
     topic_writers: SharedMap<u64, Arc<BTreeMap<Uuid, Arc<Entry>>>>,
 }
@@ -131,6 +133,14 @@ impl AclIndex {
         self.version = next_version();
     }
 
+    /// Kafka 4.1 stores hosts with a slash and matches no client with them. Such an ACL takes effect
+    /// when the level of the cluster rises, and not on each node when it gets a new binary.
+    pub(crate) fn set_ignores_ranges(&mut self, ignores: bool) {
+        if std::mem::replace(&mut self.ignores_ranges, ignores) != ignores && self.version != 0 {
+            self.version = next_version();
+        }
+    }
+
     pub(crate) fn get(&self, id: Uuid) -> Option<&Acl> {
         self.by_id.get(&id).map(|entry| &entry.acl)
     }
@@ -218,7 +228,7 @@ impl AclIndex {
     /// The hosts in ACLs that match a client: its address, the wildcard, and the ranges around the
     /// address that are as large as that of some ACL.
     fn hosts<'a>(&self, address: IpAddr) -> impl Iterator<Item = Host<'a>> {
-        let shapes = self.network_shapes.keys();
+        let shapes = self.network_shapes.keys().filter(|_| !self.ignores_ranges);
         let shapes = shapes.filter(move |(is_v6, _)| *is_v6 == address.is_ipv6());
         let ranges = shapes.map(move |(_, len)| Host::Range(Network::around(address, *len)));
         [Host::Address(address), Host::Text(WILDCARD)]

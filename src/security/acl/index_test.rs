@@ -228,3 +228,21 @@ fn a_remembered_result_is_not_taken_for_that_of_a_similar_question() {
         }
     }
 }
+
+#[test]
+fn a_stored_range_matches_only_while_ranges_are_not_ignored() {
+    let (mut index, principal) = (AclIndex::default(), Principal::user("a".to_owned()));
+    index.insert(
+        Uuid::ONE,
+        Acl::parse("ALLOW User:a 10.0.0.0/8 READ TOPIC LITERAL t"),
+    );
+    let requester = Requester {
+        principal: &principal,
+        host: "10.0.0.1".parse().unwrap(),
+    };
+    for ignores in [true, false, true] {
+        index.set_ignores_ranges(ignores);
+        let allowed = grants(&index, requester, Resource::Topic("t")).allowed;
+        assert_eq!(allowed == 0, ignores);
+    }
+}
