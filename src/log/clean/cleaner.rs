@@ -237,7 +237,7 @@ fn build_offset_map(
         }
         let next = closed.get(at + 1).map_or(end, |next| next.base_offset);
         let mut mapping = OffsetMapBuilder {
-            record_bytes_max: reader.config().record_bytes_max,
+            record_bytes_max: filter::record_bytes_max(reader.config()),
             map: &mut map,
             txns: &mut txns,
             stats,
@@ -470,7 +470,7 @@ impl SegmentCleaner<'_> {
         self.stats.records_read += u64::try_from(header.records_count).unwrap_or(0);
         let retention = self.retention_of_batch(&batch, out)?;
         if !retention.discard {
-            filter::check_record_sizes(&batch, self.reader.config().record_bytes_max)
+            filter::check_record_sizes(&batch, filter::record_bytes_max(self.reader.config()))
                 .map_err(|source| records_fault(segment, found, source))?;
         }
         let keeps_tombstones = !self.is_past_horizon(&header);

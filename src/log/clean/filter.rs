@@ -7,6 +7,7 @@
 //! marker of a transaction without records, gets a delete horizon: the time when these can be
 //! removed (KIP-534).
 
+use crate::log::config::LogConfig;
 use crate::protocol::records::batch::{Batch, BatchHeader, HEADER_LEN, LOG_OVERHEAD};
 use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::compress::Codec;
@@ -46,6 +47,12 @@ pub(crate) enum RetainedBytes {
 pub(crate) struct FilteredBatch {
     pub(crate) kept: RetainedBytes,
     pub(crate) records: u64,
+}
+
+/// The largest compressed record that compaction loads. A leader may itself have compressed a record
+/// of any size that `max.message.bytes` allows, and such a record must not stop compaction.
+pub(super) fn record_bytes_max(config: &LogConfig) -> u64 {
+    config.record_bytes_max.max(config.max_message_bytes as u64)
 }
 
 /// Returns an error if a compressed batch has a record above the limit of its topic, since compaction
