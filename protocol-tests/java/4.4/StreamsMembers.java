@@ -1,12 +1,14 @@
 // Sends the requests of streams groups with Kafka's own classes, and prints each response: StreamsMembers BOOTSTRAP
-// The topic "in" has two partitions. At the end the group "app" has the member b, and the group "idle" has none.
+// The topic "in" has two partitions. At the end the groups "app" and "waits" have a member, and "idle" has none.
 
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.DataInputStream;
 import java.net.Socket;
 import java.nio.ByteBuffer;
+import java.util.Comparator;
 import org.apache.kafka.common.protocol.ApiKeys;
 import org.apache.kafka.common.protocol.ApiMessage;
 import org.apache.kafka.common.protocol.ByteBufferAccessor;
@@ -32,7 +34,7 @@ public class StreamsMembers {
         show("fenced instance", heartbeat("idle", "d", 2, "'instanceId':'i'"));
         show("static leave", heartbeat("idle", "c", -2, "'instanceId':'i'"));
         show("static return", join("idle", "d", topology("in", ""), "'instanceId':'i'"));
-        show("commit", commit("idle", "d", 2, 0));
+        for (int partition = 0; partition < 2; partition++) show("commit", commit("idle", "d", 2, partition));
         show("shutdown", heartbeat("idle", "d", 2, "'shutdownApplication':true"));
         show("leave", heartbeat("idle", "d", -1, "'instanceId':'i'"));
         show("describe", describe("idle"));
@@ -108,8 +110,13 @@ public class StreamsMembers {
     }
 
     static JsonNode describe(String group) throws Exception {
-        return call(ApiKeys.STREAMS_GROUP_DESCRIBE, 1,
+        JsonNode response = call(ApiKeys.STREAMS_GROUP_DESCRIBE, 1,
             "{'groupIds':['" + group + "'],'includeAuthorizedOperations':true,'includeTopologyDescription':true}");
+        // Kafka lists the members in the order of a hash table.
+        var members = (ArrayNode) response.at("/groups/0/members");
+        var sorted = members.valueStream().sorted(Comparator.comparing(it -> it.get("memberId").asText())).toList();
+        members.removeAll().addAll(sorted);
+        return response;
     }
 
     static JsonNode commit(String group, String member, int epoch, int partition) throws Exception {

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::cluster::{Cluster, QUICK_FAILOVER};
 use protocol_tests::log_dirs::utf8;
+use protocol_tests::probes::newer;
 use protocol_tests::process::RunningProgram;
 use protocol_tests::tools::{read_with_kcat, start_java_source_at};
 use protocol_tests::transactions::{GROUP, find_coordinator};
@@ -16,6 +17,8 @@ use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, BrokerKind, KafkaRelease, skip_unless_barnabas};
 
 const LIMIT: Duration = Duration::from_secs(180);
+/// The API key of StreamsGroupHeartbeat.
+const HEARTBEAT_KEY: i16 = 88;
 const KEYS: usize = 6;
 const RECORDS_PER_STEP: usize = 50;
 
@@ -93,6 +96,10 @@ fn three_instances_count_exactly_once_under_kills() {
     for topic in ["input", "counts"] {
         cluster.create_topic(topic, 3, 3, &[]);
     }
+    // A cluster does not raise the level by itself.
+    newer::check_version(&mut Connection::open(cluster.node(1)), HEARTBEAT_KEY, 1);
+    let hint = "barnabas features upgrade --feature streams.version=1";
+    cluster.node(1).wait_for_log(hint);
     let upgrade = format!("--bootstrap-server {bootstrap} upgrade --feature streams.version=1");
     run_tool("features", &upgrade, "");
     let mut instances = Vec::from_iter((0..3).map(|it| start_instance(&bootstrap, &directory, it)));
@@ -144,4 +151,11 @@ fn a_running_streams_group_goes_to_apache_kafka_and_back() {
     }
     write_input(&broker.bootstrap());
     wait_for_counts(&broker, 3, &instances);
+
+    // A broker that had lost the group would have stored its topology again.
+    let logs = [0, 1].map(|it| format!("__consumer_offsets-{it}/{:020}.log", 0));
+    let logs = logs.map(|it| utf8(&broker.log_dir().join(it)).to_owned());
+    let arguments = ["--offsets-decoder", "--files", &logs.join(",")];
+    let dump = run_built_in_tool("dump-log", &arguments, b"").expect_success();
+    assert_eq!(dump.stdout.matches(r#"{"type":"23""#).count(), 1);
 }

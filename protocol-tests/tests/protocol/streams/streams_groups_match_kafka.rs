@@ -28,6 +28,7 @@ const STEPS: &[&str] = &[
     "--describe --group app",
     "--describe --group app --state --verbose",
     "--describe --group app --members --verbose",
+    "--describe --group app --topology",
     "--delete-offsets --group app --input-topic in",
     "--reset-offsets --group idle --input-topic in --to-latest --execute",
     "--delete --group app",
