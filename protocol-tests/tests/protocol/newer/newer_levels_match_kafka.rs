@@ -72,7 +72,13 @@ fn cordon(broker: &Broker, session: &mut ToolSession) {
     session.run(broker, &changes[1..], mask);
     wait_until("one directory is cordoned", || is_cordoned(client, &data));
     assert!(!is_cordoned(client, &other));
-    client.create_topic_with_leaders("t", 3);
+    assert_eq!(
+        client.call(7, &create_topics("t", 3)).topics[0].error_code,
+        0
+    );
+    wait_until("the topic is served", || {
+        client.try_produce("t", b"first") == 0
+    });
     wait_until("the other directory has all replicas", || {
         names_in(&other)
             .iter()
@@ -153,7 +159,10 @@ fn the_built_in_tools_print_what_those_of_kafka_print() {
     let remove = "remove-controller -i 7 -d directory000000000007A --unregister";
     let dry_run = format!("{remove} --dry-run");
     steps.extend(calls("kafka-metadata-quorum", &[remove, &dry_run]));
-    assert_same_output_for(&broker, &mut tools, &steps, mask);
+    // The built-in tools keep the tabs and spaces of Kafka 4.1.
+    assert_same_output_for(&broker, &mut tools, &steps, |broker, text| {
+        Vec::from_iter(mask(broker, text).split_whitespace()).join(" ")
+    });
 
     broker.stop();
     let log = "{directory}/data/__cluster_metadata-0/00000000000000000000.log";
