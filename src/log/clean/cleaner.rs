@@ -181,6 +181,7 @@ pub(crate) fn clean_log(mut job: CleaningJob<'_>) -> Result<CompactionStats, Cle
     };
     let parts: Vec<SegmentSizes> = rest.iter().map(|segment| segment_sizes(segment)).collect();
     let mut round = SegmentCleaner {
+        record_bytes_max: filter::record_bytes_max(&reader.config()),
         map: &map,
         reader: &reader,
         txns: CleanedTxns::default(),
@@ -237,7 +238,7 @@ fn build_offset_map(
         }
         let next = closed.get(at + 1).map_or(end, |next| next.base_offset);
         let mut mapping = OffsetMapBuilder {
-            record_bytes_max: filter::record_bytes_max(reader.config()),
+            record_bytes_max: filter::record_bytes_max(&reader.config()),
             map: &mut map,
             txns: &mut txns,
             stats,
@@ -363,6 +364,7 @@ struct SegmentCleaner<'a> {
     /// Tombstones and markers are removed if their delete horizon is not after this time.
     expired_until_ms: i64,
     delete_retention_ms: i64,
+    record_bytes_max: u64,
     new_horizon_ms: i64,
     /// The end of the compacted part. The batch before it is kept at least as a header, to preserve
     /// the log end offset.
@@ -470,7 +472,7 @@ impl SegmentCleaner<'_> {
         self.stats.records_read += u64::try_from(header.records_count).unwrap_or(0);
         let retention = self.retention_of_batch(&batch, out)?;
         if !retention.discard {
-            filter::check_record_sizes(&batch, filter::record_bytes_max(self.reader.config()))
+            filter::check_record_sizes(&batch, self.record_bytes_max)
                 .map_err(|source| records_fault(segment, found, source))?;
         }
         let keeps_tombstones = !self.is_past_horizon(&header);
