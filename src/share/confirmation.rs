@@ -9,13 +9,20 @@
 //! The write of the request's own acknowledgements counts. A partition with one replica needs no proof.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use futures_util::future::join_all;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 
-use super::loaded::{CONFIRMATION_WAIT_MAX, LoadedPartition, WriteOutcome};
+use super::loaded::{LoadedPartition, WriteOutcome};
 use super::position::Position;
 use crate::os::clock;
+
+/// A fetch that has waited for longer needs a new proof.
+const PROOF_AGE_MAX: Duration = Duration::from_secs(2);
+
+/// The longest write with which a share partition still delivers.
+const SLOW_WRITE_MAX: Duration = Duration::from_secs(10);
 
 /// The writes that prove the leadership of some share partitions.
 pub(crate) struct Confirmations {
@@ -29,7 +36,7 @@ impl Confirmations {
     pub(crate) fn request<'a>(
         partitions: impl Iterator<Item = &'a Arc<LoadedPartition>>,
         max_records: i64,
-        arrival: Instant,
+        since: Instant,
     ) -> Self {
         let (mut count, mut writes, mut missing) = (0, Vec::new(), max_records);
         for partition in partitions {
@@ -40,16 +47,26 @@ impl Confirmations {
             let position = Position::of(partition, max_records).ok().flatten();
             if let Some(records @ 1..) = position.map(|it| it.offsets_left()) {
                 missing -= records;
-                writes.extend(partition.request_confirmation(arrival));
+                writes.extend(partition.request_confirmation(since));
             }
         }
         Self { count, writes }
     }
 
-    /// Waits for the writes. [`LoadedPartition::is_confirmed_since`] has their outcomes.
-    pub(super) async fn finish(self) {
-        if !self.writes.is_empty() {
-            let _ = clock::timeout(CONFIRMATION_WAIT_MAX, join_all(self.writes)).await;
+    /// Waits for all writes until `deadline`. A fetch that has `nothing_else` to return then goes on
+    /// waiting for the first of them. [`LoadedPartition::is_confirmed_since`] has the outcomes.
+    pub(super) async fn finish(self, deadline: Instant, nothing_else: bool) {
+        let (count, mut writes) = (self.writes.len(), FuturesUnordered::from_iter(self.writes));
+        let all = async { while writes.next().await.is_some() {} };
+        let _ = clock::timeout(deadline.saturating_duration_since(clock::now()), all).await;
+        if nothing_else && writes.len() == count {
+            let _ = clock::timeout(SLOW_WRITE_MAX, writes.next()).await;
         }
     }
+}
+
+/// The earliest start of a write that counts as proof now, for a request that has waited.
+pub(super) fn earliest_proof(arrival: Instant) -> Instant {
+    let oldest = clock::now().checked_sub(PROOF_AGE_MAX);
+    oldest.map_or(arrival, |it| it.max(arrival))
 }

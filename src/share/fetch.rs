@@ -10,9 +10,9 @@ use std::time::Instant;
 
 use tokio::sync::{Notify, watch};
 
-use super::confirmation::Confirmations;
+use super::confirmation::{Confirmations, earliest_proof};
 use super::failure::Failure;
-use super::loaded::LoadedPartition;
+use super::loaded::{CONFIRMATION_WAIT_MAX, LoadedPartition};
 use super::partition::{Demand, SharePartition};
 use super::position::Position;
 use super::queue::Place;
@@ -94,9 +94,7 @@ impl ShareFetch<'_> {
                 biased;
                 () = &mut timeout => is_late = true,
                 () = waker.notified() => {}
-                () = self.session.lifetime.stopped() => {}
-                () = self.shutdown.stopped() => {}
-                Ok(()) = self.has_left.changed() => {}
+                () = self.wait_until_over() => {}
             }
         }
     }
@@ -136,22 +134,25 @@ impl ShareFetch<'_> {
         if is_over || (available_bytes < self.min_bytes && !is_late) {
             return attempt;
         }
-        let mut requested = 0;
+        let (since, mut requested, mut wait_end) = (earliest_proof(self.arrival), 0, None);
         for (done, at) in ready.iter().enumerate() {
             if self.demand.max_records <= 0 || attempt.bytes >= self.max_bytes.max(1) {
                 break;
             }
-            if !partitions[*at].is_confirmed_since(self.arrival) {
-                if done >= requested {
-                    let rest = ready[done..].iter().map(|at| &partitions[*at]);
-                    let confirmations =
-                        Confirmations::request(rest, self.demand.max_records, self.arrival);
-                    requested = done + confirmations.count;
-                    confirmations.finish().await;
+            if done >= requested && !partitions[*at].is_confirmed_since(since) {
+                let rest = ready[done..].iter().map(|at| &partitions[*at]);
+                let confirmations = Confirmations::request(rest, self.demand.max_records, since);
+                requested = done + confirmations.count;
+                let until = *wait_end.get_or_insert_with(|| clock::now() + CONFIRMATION_WAIT_MAX);
+                let nothing_else = attempt.bytes == 0 && requested == ready.len();
+                tokio::select! {
+                    biased;
+                    () = self.wait_until_over() => break,
+                    () = confirmations.finish(until, nothing_else) => {}
                 }
-                if self.is_over() || !partitions[*at].is_confirmed_since(self.arrival) {
-                    continue;
-                }
+            }
+            if !partitions[*at].is_confirmed_since(since) {
+                continue;
             }
             let sharers = (ready.len() - done) as u64;
             let outcome = self.acquire(&partitions[*at], sharers, &mut attempt).await;
@@ -165,6 +166,15 @@ impl ShareFetch<'_> {
         self.session.lifetime.is_stopping()
             || self.shutdown.is_stopping()
             || *self.has_left.borrow()
+    }
+
+    async fn wait_until_over(&mut self) {
+        tokio::select! {
+            biased;
+            () = self.session.lifetime.stopped() => {}
+            () = self.shutdown.stopped() => {}
+            Ok(_) = self.has_left.wait_for(|it| *it) => {}
+        }
     }
 
     /// Acquires records of one share partition, which is one of `sharers` of the remaining bytes.

@@ -33,7 +33,7 @@ use crate::replica::partition::Partition;
 pub(super) const RETRY_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(100));
 pub(super) const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 
-/// The longest time for which the write of one share partition holds up the others of a fetch.
+/// The longest time for which the writes of some share partitions hold up the others of a fetch.
 pub(super) const CONFIRMATION_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// What all share partitions of a broker use.
@@ -89,6 +89,8 @@ struct Serving {
     busy_since: Option<Instant>,
     /// The start of the last write that has succeeded.
     confirmed_at: Option<Instant>,
+    /// Whether a fetch needs a write after the delay that follows a failure.
+    needs_proof: bool,
     /// The check that is due, and the one under way. Their channels close when they end.
     next_check: Option<watch::Sender<()>>,
     check: Option<watch::Sender<()>>,
@@ -289,7 +291,9 @@ impl LoadedPartition {
             return None;
         };
         let now = clock::now();
+        self.job_ready.notify_one();
         if serving.retry_at.is_some_and(|at| at > now) {
+            serving.needs_proof = true;
             return None;
         }
         let waiting = match serving.busy_since {
@@ -300,7 +304,6 @@ impl LoadedPartition {
         waiting.pop_if(|it| it.is_closed());
         let (confirmation, outcome) = oneshot::channel();
         waiting.push(confirmation);
-        self.job_ready.notify_one();
         let is_stuck = (serving.busy_since).is_some_and(|it| it + CONFIRMATION_WAIT_MAX <= now);
         (!is_stuck && serving.retry_at.is_none()).then_some(outcome)
     }
@@ -369,6 +372,7 @@ impl LoadedPartition {
                 writing: Vec::new(),
                 busy_since: None,
                 confirmed_at: None,
+                needs_proof: false,
                 next_check: None,
                 check: None,
                 was_checked: false,
@@ -447,7 +451,7 @@ impl LoadedPartition {
     }
 
     fn take_changes(&self, serving: &mut Serving) -> WriteState {
-        serving.busy_since = Some(clock::now());
+        (serving.busy_since, serving.needs_proof) = (Some(clock::now()), false);
         std::mem::swap(&mut serving.writing, &mut serving.queued);
         (serving.state).begin_write(self.key.clone(), self.leader_epoch)
     }
@@ -547,6 +551,6 @@ impl LoadedPartition {
 
 impl Serving {
     fn has_changes(&self) -> bool {
-        !self.queued.is_empty() || self.state.has_changes()
+        !self.queued.is_empty() || self.needs_proof || self.state.has_changes()
     }
 }
