@@ -88,7 +88,7 @@ pub(crate) use storage::open::PARTITION_DIR;
 pub(crate) use storage::snapshot::{
     DEV_MARK, SnapshotId, read_bootstrap_records, write_bootstrap_records, write_initial_voters,
 };
-pub(crate) use storage::stored_levels::{StoredLevels, check_stored_levels};
+pub(crate) use storage::stored_levels::check_stored_levels;
 pub(crate) use storage::stored_voters::{StoredVoters, VoterIds, is_log_of_controller};
 pub(crate) use view::{QuorumDescription, QuorumPosition, QuorumView};
 

@@ -13,7 +13,7 @@ use crate::client::{HostAndPort, NodeConnector};
 use crate::config::BrokerConfig;
 use crate::metadata::support::check_levels;
 use crate::os::clock;
-use crate::quorum::{Fault, StoredLevels};
+use crate::quorum::Fault;
 
 /// How long a start waits while no controller responds.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -24,9 +24,7 @@ pub(super) async fn check(
     plan: &StartPlan,
     connector: NodeConnector,
 ) -> Result<(), Fault> {
-    // No level is finalized without the support of every registered controller.
-    let is_registered = config.roles.controller && plan.stored_levels == StoredLevels::Supported;
-    if is_registered || plan.membership.is_only_voter() {
+    if plan.membership.is_only_voter() {
         return Ok(());
     }
     // ApiVersions precedes a login.

@@ -16,7 +16,7 @@ use crate::log::layout::{META_PROPERTIES, MetaProperties};
 use crate::metadata::record::Record;
 use crate::os::disk::Disk;
 use crate::os::random;
-use crate::quorum::{self, StoredLevels, StoredVoters};
+use crate::quorum::{self, StoredVoters};
 
 /// The directory of the metadata log, which exists in only one data directory.
 const METADATA_LOG_DIR: &str = "__cluster_metadata-0";
@@ -157,7 +157,6 @@ pub(super) struct StartPlan {
     pub(super) empty_dirs: Vec<PathBuf>,
     /// The first records of a new cluster, if `format` has written any.
     pub(super) bootstrap_records: Option<Vec<Record>>,
-    pub(super) stored_levels: StoredLevels,
 }
 
 /// Reads the directories of a node and checks its options against them.
@@ -167,10 +166,9 @@ pub(super) fn check(config: &BrokerConfig) -> Result<StartPlan, Fault> {
     let found = FoundDirectories::read(&log_dirs, &metadata_dir)?;
     found.check_id_of_bitnami_variable(config)?;
     found.check_identities(config.node_id)?;
-    let stored_levels = match found.is_readable(&metadata_dir) {
-        true => quorum::check_stored_levels(Disk, &metadata_dir)?,
-        false => StoredLevels::Missing,
-    };
+    if found.is_readable(&metadata_dir) {
+        quorum::check_stored_levels(Disk, &metadata_dir)?;
+    }
     let expected = membership::expected_voters(config);
     let stored = StoredVoters::read(Disk, &metadata_dir, expected.as_ref())?;
     let bootstrap_records = match found.is_readable(&metadata_dir) {
@@ -207,7 +205,6 @@ pub(super) fn check(config: &BrokerConfig) -> Result<StartPlan, Fault> {
             .filter(|dir| !has_logs(dir))
             .collect(),
         bootstrap_records,
-        stored_levels,
     })
 }
 

@@ -18,17 +18,9 @@ use crate::protocol::records::control::ControlRecord;
 use crate::protocol::records::record::Records;
 use crate::quorum::fault::{Fault, IoContext};
 
-/// Whether a metadata log has the levels of its cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StoredLevels {
-    /// The node is new, and its cluster may have other levels than `format` has chosen.
-    Missing,
-    Supported,
-}
-
 /// Fails if the metadata log in `metadata_dir` needs another release. Without metadata in the log,
 /// the records of `format` decide.
-pub(crate) fn check_stored_levels(disk: Disk, metadata_dir: &Path) -> Result<StoredLevels, Fault> {
+pub(crate) fn check_stored_levels(disk: Disk, metadata_dir: &Path) -> Result<(), Fault> {
     let dir = metadata_dir.join(PARTITION_DIR);
     let mut levels = LevelScan::default();
     if disk.exists(&dir) {
@@ -48,7 +40,7 @@ pub(crate) fn check_stored_levels(disk: Disk, metadata_dir: &Path) -> Result<Sto
         cause,
     })?;
     if levels.has_metadata_version() {
-        return Ok(StoredLevels::Supported);
+        return Ok(());
     }
     let first_snapshot = dir.join(SnapshotId::default().file_name());
     for path in [metadata_dir.join(BOOTSTRAP), first_snapshot] {
@@ -57,8 +49,7 @@ pub(crate) fn check_stored_levels(disk: Disk, metadata_dir: &Path) -> Result<Sto
     levels.check().map_err(|cause| Fault::UnsupportedFormat {
         path: metadata_dir.to_owned(),
         cause,
-    })?;
-    Ok(StoredLevels::Missing)
+    })
 }
 
 /// Adds the intact batches of a snapshot, if the file exists.
@@ -117,7 +108,7 @@ mod tests {
         (format!("{PARTITION_DIR}/{name}"), batches(&[level]))
     }
 
-    fn check(files: &[(String, Vec<u8>)]) -> Result<StoredLevels, String> {
+    fn check(files: &[(String, Vec<u8>)]) -> Result<(), String> {
         let dir = TempDir::new();
         let log = dir.path().join(PARTITION_DIR);
         Disk.create_dir_all(&log).unwrap();
@@ -136,14 +127,13 @@ mod tests {
 
     #[test]
     fn the_last_level_after_the_newest_snapshot_decides() {
-        let supported = Ok(StoredLevels::Supported);
         assert_refused(&[segment(batches(&[33, 34]))], "metadata.version 34");
         assert_refused(&[checkpoint(5, 34)], "metadata.version 34");
         assert_refused(&[checkpoint(1, 33), segment(batches(&[33, 35]))], "n 35");
-        assert_eq!(check(&[checkpoint(1, 34), checkpoint(2, 33)]), supported);
-        assert_eq!(check(&[segment(batches(&[34, 33]))]), supported);
+        assert_eq!(check(&[checkpoint(1, 34), checkpoint(2, 33)]), Ok(()));
+        assert_eq!(check(&[segment(batches(&[34, 33]))]), Ok(()));
         let covered = [checkpoint(2, 33), segment(batches(&[33, 34]))];
-        assert_eq!(check(&covered), supported);
+        assert_eq!(check(&covered), Ok(()));
     }
 
     #[test]
@@ -151,9 +141,9 @@ mod tests {
         for formatted in [checkpoint(0, 34), (BOOTSTRAP.to_owned(), batches(&[34]))] {
             let files = [formatted, segment(batches(&[33]))];
             assert_refused(&files[..1], "--release-version 4.4");
-            assert_eq!(check(&files), Ok(StoredLevels::Supported));
+            assert_eq!(check(&files), Ok(()));
         }
-        assert_eq!(check(&[checkpoint(0, 33)]), Ok(StoredLevels::Missing));
+        assert_eq!(check(&[checkpoint(0, 33)]), Ok(()));
     }
 
     #[test]
@@ -169,6 +159,6 @@ mod tests {
         let (name, mut content) = checkpoint(5, 33);
         let level = content.len() - 3;
         content[level] += 1;
-        assert_eq!(check(&[(name, content)]), Ok(StoredLevels::Missing));
+        assert_eq!(check(&[(name, content)]), Ok(()));
     }
 }
