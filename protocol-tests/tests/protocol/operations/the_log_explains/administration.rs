@@ -39,7 +39,7 @@ use protocol_tests::transactions::{GROUP, find_coordinator};
 use protocol_tests::voters;
 use protocol_tests::wait::wait_until;
 use protocol_tests::wire::{
-    Connection, api_versions, create_topics, group_id, metadata, str_bytes, topic_name,
+    Connection, api_versions, create_topics, group_id, metadata, raw_frame, str_bytes, topic_name,
 };
 use protocol_tests::{BrokerKind, skip_unless_barnabas};
 use serde_json::{Value, json};
@@ -470,6 +470,26 @@ impl Administration {
         );
     }
 
+    fn unregister_controller(&mut self) {
+        let level = FeatureUpdateKey::default()
+            .with_feature(str_bytes("metadata.version"))
+            .with_max_version_level(33)
+            .with_upgrade_type(1);
+        let upgrade = UpdateFeaturesRequest::default().with_feature_updates(vec![level]);
+        assert_eq!(self.client.call(2, &upgrade).error_code, 0);
+        let request = raw_frame(94, 0, true, &[0, 0, 0, 4, 0]);
+        self.client.send(&request).unwrap();
+        self.client.receive().unwrap();
+        let (api, fields) = ("UnregisterController", json!({"resource": "4"}));
+        self.expect(3, api, "unregistered a controller", fields);
+        // The controller still runs, so it registers again and can be removed once more.
+        let client = &mut self.client;
+        wait_until("the controller has registered again", || {
+            client.send(&request).unwrap();
+            client.receive().unwrap().unwrap()[9..11] == [0, 0]
+        });
+    }
+
     fn change_cluster(&mut self) {
         const API: &str = "AlterPartitionReassignments";
         reassign(&mut self.client, "t", Some(&[2, 1]));
@@ -545,6 +565,7 @@ fn every_api_that_changes_something_logs_its_principal() {
     administration.change_share_groups();
     administration.change_cluster();
     administration.change_voters();
+    administration.unregister_controller();
 
     let served = administration.client.call(3, &api_versions()).api_keys;
     let names = served.iter().map(|it| match it.api_key {
