@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::base::NodeId;
+use crate::base::{DirectoryId, NodeId, Uuid};
 use crate::metadata::image::configs::Resource;
 use crate::metadata::record::Record;
 use crate::metadata::version::MetadataVersion;
@@ -15,11 +15,14 @@ use crate::protocol::records::batch::Batch;
 
 use super::quorum_test::option_record;
 use super::rpc::wire::{AppendBatchesRequest, EntryPosition};
+use super::settings::Settings;
 use super::storage::control;
-use super::storage::open::PARTITION_DIR;
+use super::storage::open::{self, PARTITION_DIR};
 use super::storage::segment::file_name;
 use super::storage::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
-use super::storage::state_files::{ElectionState, QuorumState, QuorumStateFormat};
+use super::storage::state_files::{
+    ElectionState, LogStart, LogStartFile, QuorumState, QuorumStateFormat,
+};
 use super::voters_test::{LocalTransport, append_option, first_append, read_log, second_batch};
 
 /// The batches of a log from offset 0 on, each with its records.
@@ -205,4 +208,24 @@ async fn a_commit_of_the_leader_covers_no_batch_that_only_this_voter_has() {
     high_watermark.wait_for(|end| *end == 3).await.unwrap();
     voters.stop(1).await;
     assert!(read_log(dir.path(), 1).ends_with(&history.bytes(1..3)));
+}
+
+/// Writes a log of three batches with epoch 5, of which a snapshot has replaced some.
+fn write_after_snapshot(data_dir: &Path, in_snapshot: usize) {
+    let mut history = History::default();
+    (0..3).for_each(|_| history.push(5, "kept", 1));
+    history.write(data_dir, in_snapshot, in_snapshot);
+}
+
+#[test]
+fn an_unfinished_installation_keeps_the_records_after_its_snapshot() {
+    let dir = TempDir::new();
+    write_after_snapshot(dir.path(), 1);
+    let anchor = LogStartFile {
+        current: None,
+        pending: Some(LogStart::with_offset_as_index(1, 5)),
+    };
+    anchor.write(Disk, &dir.path().join(PARTITION_DIR)).unwrap();
+    let settings = Settings::single_voter(NodeId(1), DirectoryId(Uuid::ONE), dir.path().to_owned());
+    assert_eq!(open::open(&settings, Disk).unwrap().log.end_offset(), 3);
 }

@@ -491,14 +491,17 @@ impl VoterRequests<'_> {
             return Ok(VoteState::from(&own));
         }
         let last = &request.last;
+        let committed = self.raft.with_raft_state(|state| state.committed).await;
+        let committed = committed.map_err(consensus_fault)?;
         let index = match self.checked_place(&request.vote, last, None)? {
-            BatchPlace::Purged | BatchPlace::Found(None) => return Ok(request.vote.clone()),
-            BatchPlace::Found(Some(id)) => id.index,
+            BatchPlace::Found(Some(id)) if committed.is_none_or(|it| it.index < id.index) => {
+                id.index
+            }
             BatchPlace::Missing(_) => {
-                let committed = self.raft.with_raft_state(|state| state.committed).await;
-                let committed = committed.map_err(consensus_fault)?;
                 numbering::index_of_snapshot(last, committed, &self.shared.log.lock())
             }
+            // openraft ignores a snapshot of records that this voter has committed.
+            BatchPlace::Purged | BatchPlace::Found(_) => return Ok(request.vote.clone()),
         };
         let mut numbered = request.clone();
         numbered.last.index = index.cast_signed();

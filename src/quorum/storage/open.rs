@@ -195,7 +195,9 @@ fn choose_log_start(
         // installation was refused or the log has caught up.
         let pending = saved.pending.filter(|pending| is_after(pending, id));
         if let Some(pending) = pending.filter(|pending| !log.has_batch_ending_at(pending)) {
-            return (pending, true);
+            // A log that continues the snapshot is the new one, and may have acknowledged records.
+            let is_later = log.first_epoch().is_none_or(|epoch| epoch >= pending.epoch);
+            return (pending, first != pending.offset || !is_later);
         }
         if id.end_offset > log.end_offset() {
             let known = saved.current.filter(|current| is_after(current, id));
