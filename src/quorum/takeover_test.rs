@@ -229,3 +229,18 @@ fn an_unfinished_installation_keeps_the_records_after_its_snapshot() {
     let settings = Settings::single_voter(NodeId(1), DirectoryId(Uuid::ONE), dir.path().to_owned());
     assert_eq!(open::open(&settings, Disk).unwrap().log.end_offset(), 3);
 }
+
+#[tokio::test]
+async fn an_older_log_that_ends_with_the_snapshot_gets_no_vote() {
+    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    write_after_snapshot(&dir.path().join("1"), 3);
+    voters.start(dir.path(), 1).await;
+    let last = |epoch| EntryPosition {
+        index: 2,
+        epoch,
+        end_offset: 3,
+    };
+    assert!(!voters.gets_vote(10, last(3)).await);
+    assert!(voters.gets_vote(10, last(5)).await);
+    voters.stop(1).await;
+}

@@ -397,6 +397,8 @@ impl VoterRequests<'_> {
     async fn vote(&self, request: &GrantVoteRequest) -> Result<Bytes, RejectedRequest> {
         self.check_candidate(request)?;
         let last = BatchPlace::of(&request.last, &self.shared.log.lock()).id();
+        // At the log start, the id has the epoch of this log, whatever the candidate has there.
+        let last = last.map(|id| log_id(request.last.epoch, id.index));
         let vote = VoteRequest::new(request.vote.to_raft_vote(), last);
         let response = self.raft.vote(vote).await.map_err(consensus_fault)?;
         if response.vote_granted {
