@@ -89,6 +89,7 @@ impl QuorumView {
         if !is_leader() {
             return Ok(None);
         }
+        self.record_contact(voter);
         if matches!(fetched, FetchedLog::Records(_)) {
             let time = clock::now();
             let fetch = VoterFetch {
@@ -99,6 +100,13 @@ impl QuorumView {
             self.shared.kafka_voters.record_fetch(voter, fetch);
         }
         Ok(Some(fetched))
+    }
+
+    /// Keeps a voter that runs Apache Kafka from counting as silent while it catches up.
+    pub(crate) fn record_contact(&self, sender: NodeId) {
+        self.shared
+            .kafka_voters
+            .record_contact(sender, clock::now());
     }
 
     /// What a log needs instead of records; `None` if it is a prefix of this log.

@@ -1,9 +1,10 @@
 //! The voters that run Apache Kafka while a cluster moves from or to it, and how far they have fetched
-//! the log of this leader. In a quorum without such voters, both tables stay empty.
+//! the log of this leader. In a quorum without such voters, the tables stay empty.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
@@ -17,6 +18,8 @@ pub(super) struct KafkaVoters {
     /// The voters that ran Apache Kafka at the last contact, with the newest epoch of each.
     pub(super) epochs: watch::Sender<BTreeMap<NodeId, i32>>,
     pub(super) fetches: watch::Sender<BTreeMap<NodeId, VoterFetch>>,
+    /// The time of the last fetch of each, also of a snapshot or with a log that differs.
+    contacts: Mutex<BTreeMap<NodeId, Instant>>,
     /// The end of the log after the last append, for which their fetches wait.
     pub(super) log_end: watch::Sender<i64>,
 }
@@ -45,6 +48,8 @@ impl KafkaVoters {
 
     /// Records that a voter runs Apache Kafka, and has reached at least this epoch.
     pub(super) fn insert(&self, voter: NodeId, epoch: i32) {
+        // An election must be able to count on from the epoch.
+        let epoch = if epoch < i32::MAX / 2 { epoch } else { 0 };
         let is_new = self.epochs.send_if_modified(|epochs| {
             let newest = epochs.get(&voter).map_or(epoch, |known| epoch.max(*known));
             epochs.insert(voter, newest).is_none()
@@ -65,8 +70,20 @@ impl KafkaVoters {
         {
             self.fetches
                 .send_modify(|it| it.retain(|id, _| *id != voter));
+            self.contacts.lock().remove(&voter);
             info!("controller {voter} is no voter of Apache Kafka any more");
         }
+    }
+
+    /// Records a request that shows that a voter follows this leader, although it may lack records.
+    pub(super) fn record_contact(&self, voter: NodeId, now: Instant) {
+        if self.contains(voter) {
+            self.contacts.lock().insert(voter, now);
+        }
+    }
+
+    pub(super) fn last_contact(&self, voter: NodeId) -> Option<Instant> {
+        self.contacts.lock().get(&voter).copied()
     }
 
     pub(super) fn record_fetch(&self, voter: NodeId, fetch: VoterFetch) {

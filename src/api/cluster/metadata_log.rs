@@ -225,6 +225,7 @@ pub(in crate::api) async fn fetch_snapshot(
         snapshot_response::PartitionSnapshot::default().with_index(wanted.partition);
     match read {
         Ok((bytes, size)) => {
+            ctx.node.quorum.record_contact(NodeId(request.replica_id.0));
             partition.snapshot_id.end_offset = wanted.snapshot_id.end_offset;
             partition.snapshot_id.epoch = wanted.snapshot_id.epoch;
             partition.size = size.cast_signed();

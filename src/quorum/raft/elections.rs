@@ -231,7 +231,8 @@ impl Elections {
             let activity = self.peers.activity(id);
             OtherVoter {
                 id,
-                last_response: activity.last_response,
+                last_response: (activity.last_response)
+                    .max(self.shared.kafka_voters.last_contact(id)),
                 is_unreachable: activity.is_unreachable,
                 cannot_reach_us_since: activity.cannot_reach_us_since,
             }

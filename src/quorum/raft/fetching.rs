@@ -177,13 +177,13 @@ impl RaftCopy {
         Err(FetchInterruption::Unusable(reason.to_owned()))
     }
 
-    /// Apache Kafka stores no origin, so its log counts as one with the history of this log.
+    /// Apache Kafka stores no origin, so its log neither conflicts with this one nor was given up.
     fn header(&self, log: Option<&LeaderLog>) -> RequestHeader {
-        let own = self.shared.voter_state.lock().origin();
+        let own = self.shared.voter_state.lock().eligibility();
         RequestHeader {
             receiver: self.shared.settings.node_id.0,
-            rebuilds: log.map_or(own.rebuilds, |it| it.rebuilds),
-            origin: log.map_or(own.id, |it| it.origin),
+            rebuilds: log.map_or(own.newest_rebuild, |it| it.rebuilds),
+            origin: log.map_or(0, |it| it.origin),
             ..RequestHeader::default()
         }
     }
