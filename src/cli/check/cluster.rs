@@ -203,6 +203,7 @@ fn check_options(entries: Vec<DescribeConfigsResourceResult>, place: &str, repor
         parsed.map(|(config, _)| config).map_err(|it| it.message)
     };
     if let Some(config) = options.check_together(parse, report) {
+        options.check_quorum(&config, report);
         options.check_listeners(&config, report);
         if let Err(why) = check_option_names(&config) {
             report.add(Severity::Blocker, place, why, CORRECT);

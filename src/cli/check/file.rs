@@ -57,6 +57,7 @@ fn check_settings(start: &StartArgs, file: &str, mut settings: Vec<Setting>, rep
         let remedy = "Check again when the blockers are removed.";
         return report.add(Severity::Unchecked, file, problem, remedy);
     };
+    options.check_quorum(&config, report);
     let has_sasl_passed = options.check_listeners(&config, report);
     let rehearsal = Rehearsal::run(&config);
     for (step, why) in &rehearsal.refusals {

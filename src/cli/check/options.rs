@@ -192,6 +192,22 @@ impl NodeOptions {
         Some((name.clone(), class))
     }
 
+    /// Warns of a quorum in which, halfway through a move, neither kind has a majority.
+    pub(super) fn check_quorum(&self, config: &BrokerConfig, report: &mut Report) {
+        let count = match config.voters.len() {
+            0 => config.bootstrap_controllers().count(),
+            voters => voters,
+        };
+        if config.roles.controller && count > 0 && count.is_multiple_of(2) {
+            let problem = format!(
+                "the options name {count} controllers, and a quorum of an even size may elect no \
+                 leader while it has both kinds"
+            );
+            let remedy = "If these are all voters, replace the controllers together.";
+            report.add(Severity::Warning, &self.node, problem, remedy);
+        }
+    }
+
     /// Checks the mechanisms and classes of SASL, and the replica selector. Returns whether SASL
     /// has passed.
     pub(super) fn check_listeners(&self, config: &BrokerConfig, report: &mut Report) -> bool {

@@ -26,6 +26,7 @@ fn check(text: &str) -> Report {
     if options.check_each(&mut report)
         && let Some(config) = options.check_together(parse, &mut report)
     {
+        options.check_quorum(&config, &mut report);
         options.check_listeners(&config, &mut report);
     }
     report
@@ -146,4 +147,12 @@ fn invalid_values_and_contradictions_are_blockers() {
         "node.id=1\nbroker.id=2",
         &["BLOCKER: You must set `node.id`"],
     );
+}
+
+#[test]
+fn a_quorum_of_an_even_size_is_replaced_together() {
+    let two = "listeners=PLAINTEXT://a:1,C://a:2\ncontroller.listener.names=C\n\
+               controller.quorum.voters=1@a:2,2@b:2";
+    assert_findings(two, &["WARNING: the options name 2 controllers"]);
+    assert_findings(&format!("{two},3@c:2"), &[]);
 }
