@@ -69,7 +69,8 @@ pub(in crate::api) async fn fetch(
             .with_log_start_offset(read_from_disk(&ctx, |it| Ok(it.log_start_offset())).await?)
             .with_high_watermark(-1),
     };
-    let (leader, epoch, address) = current_leader(&ctx);
+    let served = (partition.error_code == 0).then_some(wanted.current_leader_epoch);
+    let (leader, epoch, address) = current_leader(&ctx, served);
     partition.current_leader.leader_id = leader;
     partition.current_leader.leader_epoch = epoch;
     let topic = FetchableTopicResponse::default()
@@ -234,7 +235,8 @@ pub(in crate::api) async fn fetch_snapshot(
         }
         Err(code) => partition.error_code = code.code(),
     }
-    let (leader, epoch, address) = current_leader(&ctx);
+    let served = (partition.error_code == 0).then_some(wanted.current_leader_epoch);
+    let (leader, epoch, address) = current_leader(&ctx, served);
     partition.current_leader.leader_id = leader;
     partition.current_leader.leader_epoch = epoch;
     let topic = snapshot_response::TopicSnapshot::default()
@@ -331,16 +333,26 @@ fn check_leader(ctx: &ControllerContext, epoch: i32) -> Result<(), ErrorCode> {
     }
 }
 
-/// The id, the epoch and the address of the leader; the id is -1 if there is none.
-fn current_leader(ctx: &ControllerContext) -> (BrokerId, i32, Option<(StrBytes, u16)>) {
-    let quorum = &ctx.node.quorum;
-    match quorum.leader_on(&ctx.session.listener) {
-        Some(leader) => {
-            let address = (leader.address.host.into(), leader.address.port);
-            (BrokerId(leader.id.0), leader.epoch.0, Some(address))
+/// The id, the epoch and the address of the leader; the id is -1 if there is none. A node that has
+/// `served` a request of an epoch names itself, also before its first commit and after its
+/// resignation: Apache Kafka exits if a response has records but no leader.
+fn current_leader(
+    ctx: &ControllerContext,
+    served: Option<i32>,
+) -> (BrokerId, i32, Option<(StrBytes, u16)>) {
+    let (quorum, this_node) = (&ctx.node.quorum, ctx.node.node_id);
+    let leader = quorum.leader_on(&ctx.session.listener);
+    let leader = leader.filter(|it| served.is_none_or(|epoch| it.epoch.0 == epoch));
+    let (id, epoch, address) = match (leader, served) {
+        (Some(leader), _) => (leader.id.0, leader.epoch.0, Some(leader.address)),
+        (None, Some(epoch)) => {
+            let own = quorum.voters().into_iter().find(|(id, _)| *id == this_node);
+            (this_node.0, epoch, own.and_then(|(_, address)| address))
         }
-        None => (BrokerId(-1), quorum.leadership().borrow().epoch.0, None),
-    }
+        (None, None) => (-1, quorum.leadership().borrow().epoch.0, None),
+    };
+    let address = address.map(|it| (it.host.into(), it.port));
+    (BrokerId(id), epoch, address)
 }
 
 async fn read_from_disk<T: Send + 'static>(
