@@ -34,6 +34,7 @@ const OPTIONS: &[(&str, &str)] = &[
     ("listener.name.controller.sasl.enabled.mechanisms", "PLAIN"),
     ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
     ("sasl.mechanism.controller.protocol", "PLAIN"),
+    ("initial.broker.registration.timeout.ms", "600000"),
     ("default.replication.factor", "3"),
     ("min.insync.replicas", "2"),
     ("offsets.topic.num.partitions", "3"),

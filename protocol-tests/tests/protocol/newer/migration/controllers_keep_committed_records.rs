@@ -117,13 +117,14 @@ impl Quorum {
         let options = [
             STEADY_QUORUM,
             ("metadata.log.max.record.bytes.between.snapshots", "3000"),
+            ("initial.broker.registration.timeout.ms", "600000"),
             ("offsets.topic.num.partitions", "1"),
             ("offsets.topic.replication.factor", "1"),
         ];
         let mut cluster = Cluster::prepare(&nodes, &options);
         cluster.set_discovery(discovery);
         // A cluster of Apache Kafka alone is formatted with the levels of its release.
-        cluster.launch(&[1, 2]);
+        cluster.start_nodes(&[1, 2]);
         cluster.node_mut(BROKER).switch_to(Barnabas);
         cluster.restart(BROKER);
         let mut quorum = Self { cluster, topics: 0 };
