@@ -71,11 +71,15 @@ async fn raise(ctx: &RequestContext, timeout: Duration) -> Option<()> {
         .with_feature_updates(vec![update]);
     let response = ctx.broker.controller.call(&request, timeout).await.ok()?;
     if response.error_code != 0 {
-        let reason = response.error_message.as_deref();
-        warn!(
-            reason,
-            "{STREAMS_VERSION} cannot be raised for a streams group"
-        );
+        static LOG: LazyLock<NodeDenialLog> = LazyLock::new(NodeDenialLog::default);
+        if LOG.is_due() {
+            let reason = response.error_message.as_deref();
+            warn!(
+                reason,
+                "a streams group is served although {STREAMS_VERSION} cannot be raised; delete such \
+                 groups before a return to Kafka 4.1"
+            );
+        }
         return None;
     }
     warn!(

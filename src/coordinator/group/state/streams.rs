@@ -177,7 +177,10 @@ impl StreamsGroup {
     }
 
     fn remove_member(&mut self, id: &str) {
-        self.members.remove(id);
+        let removed = self.members.remove(id);
+        if removed.is_some_and(|it| it.metadata.endpoint.is_some()) {
+            self.transient.endpoint_epoch = self.transient.endpoint_epoch.wrapping_add(1);
+        }
         self.transient.task_offsets.remove(id);
         if self.members.is_empty() {
             self.transient.shutdown_requester = None;

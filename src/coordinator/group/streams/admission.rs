@@ -92,7 +92,15 @@ fn check_epoch(
     epoch: i32,
     owned: Option<&Tasks>,
 ) -> Result<(), Refusal> {
-    let owns_only_assigned = || owned.is_some_and(|it| it.difference(&current.assigned).is_empty());
+    let owns_only_assigned = || {
+        owned.is_some_and(|owned| {
+            let mut lost = owned.difference(&current.assigned);
+            // The missed response may have made a copy active.
+            lost.standby.remove_all(&current.assigned.active);
+            lost.warmup.remove_all(&current.assigned.active);
+            lost.is_empty()
+        })
+    };
     let compared = if epoch > current.epoch {
         "greater"
     } else if epoch == current.epoch || (epoch == current.previous_epoch && owns_only_assigned()) {

@@ -67,6 +67,12 @@ impl GroupMachine {
         let view = (self.settings.view)();
         let settings = self.streams_settings(&view.image, &req.group_id);
         let draft = self.draft_for_streams_heartbeat(&req)?;
+        if let (None, Some(sent)) = (&draft.group.topology, &req.topology)
+            && !self.fits(&draft.group.topology_record(sent))
+        {
+            let words = "The topology exceeds max.message.bytes of __consumer_offsets.";
+            return Err(Refusal::new(ErrorCode::StreamsInvalidTopology, words));
+        }
         let initial_delay = Deadline::StreamsInitialDelay(req.group_id.clone());
         let begins_delay = draft.group.members.is_empty() && settings.initial_delay_ms > 0;
         let inputs = DecisionInputs {

@@ -38,6 +38,8 @@ fn a_standby_task_becomes_active_when_its_owner_leaves() {
     assert_eq!(group.beats(heartbeat("b", 3)), "3 [2, 3] [0, 1]");
     assert_eq!(group.beats(heartbeat("b", -1)), "-1");
     assert_eq!(group.beats(heartbeat("a", 3)), "4 [0, 1, 2, 3] []");
+    let after_lost_response = owning("a", 3, &[0, 1], &[2, 3]);
+    assert_eq!(group.beats(after_lost_response), "4 [0, 1, 2, 3] []");
 }
 
 #[test]
@@ -202,7 +204,9 @@ fn a_topology_that_kafka_could_not_load_is_refused() {
         .subtopologies
         .extend_from_within(..);
     negative.topology.as_mut().unwrap().epoch = -1;
-    for request in [twice, negative] {
+    let mut large = join("a");
+    large.topology.as_mut().unwrap().subtopologies[0].subtopology_id = arc(&"x".repeat(20_000));
+    for request in [twice, negative, large] {
         assert_eq!(group.beats(request), "STREAMS_INVALID_TOPOLOGY");
     }
     assert_eq!(group.new_records(), []);

@@ -80,9 +80,8 @@ fn try_configure(
         configured.subtopologies.insert(id, tasks);
     }
     let missing = counts.missing_topics(all)?;
-    if missing.is_empty() {
-        check_size(&configured, &counts)?;
-    } else {
+    check_size(&configured, &counts)?;
+    if !missing.is_empty() {
         let names = summarize(missing.iter().map(|it| &it.name));
         let words = format!("Internal topics are missing: {names}");
         configured.obstacle = Some(StatusCode::MissingInternalTopics.with_detail(words));

@@ -87,6 +87,7 @@ fn obstacles_have_the_words_of_kafka() {
 fn loops_unwritten_topics_and_too_many_tasks_are_refused() {
     assert!(outcome(vec![part(&[], &[("r", 0)], &["r"])]).contains("There may be loops"));
     assert!(outcome(vec![part(&["t"], &[("r", 0)], &[])]).contains("never used as a sink"));
+    assert!(outcome(vec![part(&[], &[("r", i32::MAX)], &[])]).contains("at most 250000"));
     assert!(outcome(vec![part(&[], &[], &[])]).starts_with("No source topics found"));
     assert!(outcome(vec![part(&["u"], &[], &[]); 500]).contains("at most 250000"));
 }
