@@ -148,7 +148,8 @@ fn a_cluster_is_described_and_changed_as_with_kafkas_tools() {
         cluster.set_discovery(Discovery::InitialControllers);
         cluster.node_mut(2).set_option("broker.rack", "east");
         cluster.start_all();
-        session.mask = mask_progress;
+        // The tool of Kafka 4.1 has no name for the newest supported level.
+        session.mask = |text| mask_progress(text).replace("UNKNOWN 33", "4.4-IV2");
         let mut run = |cluster: &Cluster, tool: &str, lines: &[&str]| {
             session.run(&[cluster.node(1), cluster.node(2)], tool, lines);
         };
