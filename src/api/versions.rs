@@ -38,9 +38,8 @@ impl Refuse for ApiVersionsRequest {
     type Response = ApiVersionsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> ApiVersionsResponse {
-        let mut response = ApiVersionsResponse::default();
-        response.error_code = refusal.code.code();
-        response
+        let response = kafka_protocol::messages::ApiVersionsResponse::default();
+        ApiVersionsResponse(response.with_error_code(refusal.code.code()))
     }
 }
 
@@ -119,10 +118,10 @@ fn check_receiver(ctx: &NodeContext, request: &ApiVersionsRequest) -> Result<(),
 
 /// The response, in version 0, to an ApiVersions request of an unsupported version.
 pub(super) fn unsupported_version_response(api_versions: &Api) -> ApiVersionsResponse {
-    let mut response = ApiVersionsResponse::default();
-    response.error_code = ErrorCode::UnsupportedVersion.code();
-    response.api_keys = vec![to_api_version(api_versions)];
-    response
+    let response = kafka_protocol::messages::ApiVersionsResponse::default()
+        .with_error_code(ErrorCode::UnsupportedVersion.code())
+        .with_api_keys(vec![to_api_version(api_versions)]);
+    ApiVersionsResponse(response)
 }
 
 fn to_api_version(api: &Api) -> ApiVersion {

@@ -61,9 +61,8 @@ impl Refuse for ListOffsetsRequest {
     fn refuse(&self, version: i16, refusal: &Refusal) -> ListOffsetsResponse {
         let topics = self.topics.iter();
         let topics = topics.map(|topic| refused_topic(version, topic, refusal.code));
-        let mut response = ListOffsetsResponse::default();
-        response.topics = topics.collect();
-        response
+        let response = kafka_protocol::messages::ListOffsetsResponse::default();
+        ListOffsetsResponse(response.with_topics(topics.collect()))
     }
 }
 

@@ -340,7 +340,6 @@ fn markers_response(
             .with_producer_id(id.into())
             .with_topics(topics)
     });
-    let mut response = WriteTxnMarkersResponse::default();
-    response.markers = markers.collect();
-    response
+    let response = kafka_protocol::messages::WriteTxnMarkersResponse::default();
+    WriteTxnMarkersResponse(response.with_markers(markers.collect()))
 }

@@ -22,6 +22,8 @@ use protocol_tests::{Broker, BrokerKind, KafkaRelease, skip_unless_barnabas};
 
 const SECRET: &str = "do-not-print";
 
+type Options<'a> = &'a [(&'a str, &'a str)];
+
 struct Verdict {
     code: i32,
     text: String,
@@ -167,7 +169,7 @@ fn the_verdict_on_a_file_is_that_of_a_start_and_no_byte_changes() {
     let jaas = "listener.name.sasl.plain.sasl.jaas.config";
     let with_tls = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL:SASL_SSL";
     let own_module = format!("a.Module required key=\"{SECRET}\";");
-    let cases: &[(&[(&str, &str)], i32, &str)] = &[
+    let cases: &[(Options<'_>, i32, &str)] = &[
         (&[], 0, "Blockers: 0, unchecked: 0, warnings: 0."),
         (
             &[("metric.reporters", "a.Reporter")],

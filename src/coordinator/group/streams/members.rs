@@ -264,7 +264,7 @@ impl GroupMachine {
 
     /// Computes the first target assignment, so that each member gets it with its next heartbeat.
     pub(in crate::coordinator::group) fn end_initial_delay(
-        &mut self,
+        &self,
         ctx: &mut EventContext,
         id: &Arc<str>,
     ) {
