@@ -22,7 +22,7 @@ use protocol_tests::recording::checksum;
 use protocol_tests::stock::{StockTools, ToolCall, step};
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer, wait_for_state};
 use protocol_tests::wire::{Connection, encode_batch, record};
-use protocol_tests::{Broker, skip_unless_barnabas};
+use protocol_tests::{Broker, KafkaRelease, skip_unless_barnabas};
 
 const SOURCE: &str = include_str!("built_in_dump_log_matches_kafka.rs");
 const FIRST: &str = "00000000000000000000";
@@ -88,7 +88,7 @@ fn old_formats_and_every_schema_are_dumped_as_by_kafkas_tool() {
             fs::copy(&index, utf8(&index).replace("/recovered/", "/old/")).unwrap();
         }
         write_log(&broker, "metadata", &metadata_records());
-        write_log(&broker, "groups", &group_records());
+        write_log(&broker, "groups", &group_records(false));
         let numbers = [(Some(vec![0xff, 0, 0, 1]), Some(vec![1; 9])), (None, None)];
         write_log(&broker, "numbers", &numbers);
         fs::create_dir(broker.log_dir().join("voters")).unwrap();
@@ -117,6 +117,20 @@ fn old_formats_and_every_schema_are_dumped_as_by_kafkas_tool() {
     ];
     let steps = dump_steps(&prepare(), &selection);
     assert_same_output_as_kafkas_tools("built_in_dump_schemas", SOURCE, prepare, &steps, condense);
+}
+
+#[test]
+fn the_schemas_of_streams_groups_are_dumped_as_by_the_tool_of_kafka_4_4() {
+    skip_unless_barnabas!();
+    KafkaRelease::V4_4.select();
+    let prepare = || {
+        let broker = Broker::prepare(&[]);
+        fs::create_dir_all(broker.log_dir()).unwrap();
+        write_log(&broker, "groups", &group_records(true));
+        broker
+    };
+    let steps = dump_steps(&prepare(), &[("--offsets-decoder", "groups", ".log")]);
+    assert_same_output_as_kafkas_tools("built_in_dump_streams", SOURCE, prepare, &steps, condense);
 }
 
 #[test]
@@ -356,9 +370,12 @@ fn metadata_records() -> Vec<KeyAndValue> {
 }
 
 /// A tombstone for each key, each value with the key before it, and a record of a later release.
-fn group_records() -> Vec<KeyAndValue> {
+/// Kafka 4.1 has only drafts of the records of streams groups, so these are selected separately.
+fn group_records(of_streams: bool) -> Vec<KeyAndValue> {
     let mut records = vec![(Some(vec![0, 99]), None)];
-    for (name, kind, version, fields) in samples("coordinator/group/testdata/records.txt") {
+    let mut samples = samples("coordinator/group/testdata/records.txt");
+    samples.retain(|(name, ..)| name.starts_with("Streams") == of_streams);
+    for (name, kind, version, fields) in samples {
         records.push(match name.ends_with("Key") {
             true => (Some([vec![0, kind], fields].concat()), None),
             false => {
