@@ -320,7 +320,7 @@ impl Cluster {
         }
         let has_barnabas = (self.nodes.iter()).any(|it| it.broker.kind() == BrokerKind::Barnabas);
         match node.kind() {
-            // Barnabas cannot join a cluster with the metadata version of a later release.
+            // All nodes get the levels with which Barnabas formats itself.
             BrokerKind::ApacheKafka if node.release != KafkaRelease::V4_1 && has_barnabas => {
                 options.extend(["--release-version", "4.1", "--feature", "share.version=1"]);
                 node.format_with_kafka_storage(&options);
