@@ -73,6 +73,8 @@ pub type Acknowledgement = (RangeInclusive<i64>, i8);
 
 /// COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR.
 const NOT_YET: [i16; 3] = [14, 15, 16];
+/// Apache Kafka's coordinators learn of a new topic later than its leader.
+const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 
 #[track_caller]
 pub fn set_group_options(client: &mut Connection, group: &str, options: &[(&str, &str)]) {
@@ -436,7 +438,7 @@ pub fn set_start_offset(
         let mut rows = response.responses.iter().flat_map(|it| &it.partitions);
         let failed = rows.find(|it| it.error_code != 0);
         Some(failed.map_or(response.error_code, |it| it.error_code))
-            .filter(|code| !NOT_YET.contains(code))
+            .filter(|code| !NOT_YET.contains(code) && *code != UNKNOWN_TOPIC_OR_PARTITION)
     });
     assert_eq!(error_code, Some(0), "the start offset of {group:.100}");
 }
