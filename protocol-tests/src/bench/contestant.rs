@@ -142,7 +142,7 @@ const BOTH: &[(&str, &str)] = &[
     ("transaction.state.log.min.isr", "1"),
 ];
 
-/// The config/server.properties of Apache Kafka 4.1, with a short delay for deleted segments.
+/// The config/server.properties of Apache Kafka, with a short delay for deleted segments.
 const SHIPPED: &[(&str, &str)] = &[
     ("log.segment.delete.delay.ms", "100"),
     ("num.network.threads", "3"),

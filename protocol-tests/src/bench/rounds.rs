@@ -13,7 +13,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
-use super::cells::{self, Cell, Measurement, ProcessLifetime};
+use super::cells::{Cell, Measurement, ProcessLifetime, WarmUp};
 use super::contestant::{Contestant, ContestantKind, Programs};
 use super::measure::{self, MachineNoise, NoiseMeter, RealTimePriority};
 use super::warm_up::{COMPILER_PERCENT, measure_compiler_share, repeat_until_settled};
@@ -116,18 +116,17 @@ pub fn run(plan: &BenchmarkPlan) -> io::Result<()> {
         run,
         running: Vec::new(),
     };
-    // The shared processes start and warm up only once for each release, since their cells come first.
+    KafkaRelease::V4_4.select();
+    // The shared processes start only once for each warm-up, since their cells come first.
     let lives = [ProcessLifetime::Shared, ProcessLifetime::PerSample];
-    let releases = [KafkaRelease::V4_1, KafkaRelease::V4_4];
-    for (life, kafka) in lives
+    for (life, warm_up) in lives
         .into_iter()
-        .flat_map(|life| releases.map(|it| (life, it)))
+        .flat_map(|life| WarmUp::ALL.map(|it| (life, it)))
     {
-        kafka.select();
         for cell in plan
             .cells
             .iter()
-            .filter(|it| (it.life, it.kafka) == (life, kafka))
+            .filter(|it| (it.life, it.warm_up) == (life, warm_up))
         {
             let began = Instant::now();
             runner.run_cell(cell)?;
@@ -228,7 +227,7 @@ impl RoundRunner<'_> {
         }
         contestant.start()?;
         repeat_until_settled(&[contestant.pid()], FIRST_WARM_UP_LIMIT, || {
-            cells::warm_up(contestant, cell.kafka)
+            cell.warm_up.run(contestant)
         })
     }
 
@@ -301,6 +300,7 @@ pub fn read_samples(directory: &Path) -> io::Result<Vec<StoredSample>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::bench::cells;
 
     #[test]
     fn a_failing_contestant_leaves_one_gap_in_each_cell() {

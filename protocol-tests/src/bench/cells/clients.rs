@@ -101,8 +101,9 @@ fn measure_java_clients(contestant: &mut Contestant) -> io::Result<Measurement> 
         &record,
         "--throughput",
         "-1",
-        "--producer-props",
-        &format!("bootstrap.servers={server}"),
+        "--bootstrap-server",
+        &server,
+        "--command-property",
         "acks=1",
     ];
     let consume = [

@@ -25,7 +25,6 @@ use hdrhistogram::Histogram;
 
 use super::contestant::{Contestant, ContestantKind};
 use super::measure::working_cpu_time;
-use crate::KafkaRelease;
 use crate::load::LoadTotals;
 
 /// Whether all samples of a contestant use the same broker process.
@@ -44,8 +43,8 @@ pub struct Cell {
     pub title: &'static str,
     pub figures: &'static [Figure],
     pub life: ProcessLifetime,
-    /// The release of Apache Kafka that takes part.
-    pub kafka: KafkaRelease,
+    /// Only cells with the same warm-up share a process.
+    pub warm_up: WarmUp,
     /// Whether broker and load generator run with real-time priority, if that is allowed.
     pub real_time: bool,
     /// How much a sample writes to files. So much memory is touched before it.
@@ -72,7 +71,7 @@ impl Cell {
         title: "",
         figures: &[],
         life: ProcessLifetime::Shared,
-        kafka: KafkaRelease::V4_1,
+        warm_up: WarmUp::ProduceAndFetch,
         real_time: false,
         written_mib: 0,
         is_unaffected_by_noise: false,
@@ -244,13 +243,24 @@ pub fn cell_by_name(name: &str) -> Option<&'static Cell> {
     ALL.iter().find(|cell| cell.name == name)
 }
 
-/// Runs the main kinds of requests of the cells that have this release, for a few seconds at most.
-pub fn warm_up(contestant: &mut Contestant, kafka: KafkaRelease) -> io::Result<()> {
-    match kafka {
-        KafkaRelease::V4_1 => {
-            produce::warm_up(contestant).and_then(|()| fetch::warm_up(contestant))
+/// The load that a shared process gets before its first sample.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WarmUp {
+    ProduceAndFetch,
+    ShareGroups,
+}
+
+impl WarmUp {
+    pub const ALL: [Self; 2] = [Self::ProduceAndFetch, Self::ShareGroups];
+
+    /// Runs the load once, for a few seconds at most.
+    pub fn run(self, contestant: &mut Contestant) -> io::Result<()> {
+        match self {
+            Self::ProduceAndFetch => {
+                produce::warm_up(contestant).and_then(|()| fetch::warm_up(contestant))
+            }
+            Self::ShareGroups => shares::warm_up(contestant),
         }
-        KafkaRelease::V4_4 => shares::warm_up(contestant),
     }
 }
 

@@ -4,8 +4,7 @@ use std::io;
 use std::ops::RangeInclusive;
 
 use super::latency::{self, P50, P99};
-use super::{CONTROL, Cell, Figure, Goal, Measurement, measure_cpu_time};
-use crate::KafkaRelease;
+use super::{CONTROL, Cell, Figure, Goal, Measurement, WarmUp, measure_cpu_time};
 use crate::bench::contestant::Contestant;
 use crate::load::batch::Batch;
 use crate::load::frames::TopicIdPartition;
@@ -15,9 +14,9 @@ use crate::wire::Connection;
 
 pub(super) const SMALL: Cell = Cell {
     name: "share-100b",
-    title: "share group beside Kafka 4.4, records of 100 bytes, 500 a fetch",
+    title: "share group, records of 100 bytes, 500 a fetch",
     figures: &[Figure::new("s_per_million", "CPU", "s per million").goal(Goal::TimesKafka(0.3))],
-    kafka: KafkaRelease::V4_4,
+    warm_up: WarmUp::ShareGroups,
     // The control broker has no share groups.
     excluded: CONTROL,
     run: |contestant| measure_backlog(contestant, SMALL_RECORDS),
