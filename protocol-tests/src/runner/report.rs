@@ -11,6 +11,13 @@ use super::schedule::Share;
 
 const SLOWEST_SHOWN: usize = 20;
 
+/// How much of the output of a failed test the summary repeats.
+const EXCERPT_LINES: usize = 30;
+const EXCERPT_WIDTH: usize = 240;
+
+/// Begins each line of an excerpt in the file of results.
+const INDENT: &str = "    ";
+
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Passed,
@@ -45,6 +52,17 @@ impl TestResult {
         }
     }
 
+    /// The output from the first panic on, or else its end. Some CI systems keep only the end of a log.
+    fn excerpt(&self) -> String {
+        let lines: Vec<_> = self.output.lines().collect();
+        let panic = lines.iter().position(|line| line.contains("panicked at"));
+        let first = panic.unwrap_or(lines.len().saturating_sub(EXCERPT_LINES));
+        let shown = lines[first..].iter().take(EXCERPT_LINES);
+        shown
+            .map(|line| format!("{INDENT}{line:.EXCERPT_WIDTH$}\n"))
+            .collect()
+    }
+
     fn times(&self) -> String {
         let (wall, cpu) = (self.wall.as_secs_f64(), self.cpu.as_secs_f64());
         format!("{wall:6.1} s {cpu:6.1} s CPU ")
@@ -77,11 +95,13 @@ pub fn print_slowest(results: &mut [TestResult]) {
 }
 
 /// Appends a line for each test to the file from which `scripts/test` makes its summary: `passed`,
-/// `failed` or `skipped`, a colon, the name, and the reason of a skipped test.
+/// `failed` or `skipped`, a colon, the name, and the reason of a skipped test. An indented excerpt of
+/// its output follows the line of a failed test.
 pub fn write_results(results: &[TestResult], file: &Path) -> io::Result<()> {
     let line = |result: &TestResult| match &result.outcome {
         Outcome::Skipped(reason) => format!("skipped: {}: {reason}\n", result.name),
-        outcome => format!("{}: {}\n", outcome.word(), result.name),
+        Outcome::Failed => format!("failed: {}\n{}", result.name, result.excerpt()),
+        Outcome::Passed => format!("passed: {}\n", result.name),
     };
     let lines: String = results.iter().map(line).collect();
     let mut file = File::options().append(true).create(true).open(file)?;
@@ -90,7 +110,7 @@ pub fn write_results(results: &[TestResult], file: &Path) -> io::Result<()> {
 
 /// The names in the lines that [`write_results`] has written.
 pub fn finished_tests(results: &str) -> BTreeSet<&str> {
-    let lines = results.lines();
+    let lines = results.lines().filter(|line| !line.starts_with(INDENT));
     lines.filter_map(|line| line.split(": ").nth(1)).collect()
 }
 
@@ -99,14 +119,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_outcome_counts_as_finished() {
+    fn every_outcome_counts_as_finished_and_a_failure_keeps_its_panic() {
         let result = |(name, outcome): (&str, Outcome)| TestResult {
             name: name.to_owned(),
             share: Share::OneCore,
             outcome,
             wall: Duration::ZERO,
             cpu: Duration::ZERO,
-            output: String::new(),
+            output: "before\nthread panicked at x\npassed: a::e\n".to_owned(),
         };
         let skipped = Outcome::Skipped("a::d: no disk".to_owned());
         let results = [
@@ -118,5 +138,7 @@ mod tests {
         write_results(&results.map(result), file.path()).unwrap();
         let text = std::fs::read_to_string(file.path()).unwrap();
         assert_eq!(finished_tests(&text), ["a::a", "a::b", "a::c"].into());
+        let failure = "failed: a::b\n    thread panicked at x\n    passed: a::e\nskipped";
+        assert!(text.contains(failure), "{text}");
     }
 }
