@@ -46,6 +46,7 @@ mod skip;
 pub mod slow_disk;
 pub mod stock;
 pub mod storage;
+pub mod streams;
 pub mod telemetry;
 pub mod text;
 pub mod tool_comparison;

@@ -5,7 +5,7 @@
 //! was assigned to it. `kafka-protocol` has version 1 of ShareFetch and ShareAcknowledge, so the
 //! fields of version 2 are inserted into its bytes and removed from them.
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -31,7 +31,7 @@ use crate::Broker;
 use crate::topics::{GROUP, SET, alter_options};
 use crate::transactions::find_coordinator;
 use crate::wait::{LIMIT, poll};
-use crate::wire::{Connection, group_id, raw_frame, str_bytes, topic_name};
+use crate::wire::{Connection, group_id, str_bytes, topic_name};
 
 /// Options of brokers with which a new group starts quickly, and locks may be short.
 pub const QUICK_GROUPS: &[(&str, &str)] = &[
@@ -364,7 +364,7 @@ pub fn call_fetch(
     // The group and the member, then the epoch and five limits.
     let at = after_string(&body, after_string(&body, 0)) + 6 * 4;
     body.splice(at..at, flags.map(u8::from));
-    let response = call_raw(leader, ShareFetchRequest::KEY, 2, &body)?;
+    let response = leader.call_flexible(ShareFetchRequest::KEY, 2, &body)?;
     Ok(decode(response, 1))
 }
 
@@ -380,7 +380,7 @@ pub fn call_acknowledge(
     let mut body = encode(request, 1);
     let at = after_string(&body, after_string(&body, 0)) + 4;
     body.insert(at, is_renew_ack.into());
-    let mut response = call_raw(leader, ShareAcknowledgeRequest::KEY, 2, &body)?;
+    let mut response = leader.call_flexible(ShareAcknowledgeRequest::KEY, 2, &body)?;
     // AcquisitionLockTimeoutMs follows the throttle time, the error code and the message.
     let at = after_string(&response, 4 + 2);
     response.drain(at..at + 4);
@@ -403,7 +403,7 @@ pub fn start_offset_and_lag(
         .with_topics(Some(vec![topic]));
     let request = DescribeShareGroupOffsetsRequest::default().with_groups(vec![group]);
     let key = DescribeShareGroupOffsetsRequest::KEY;
-    let response = call_raw(coordinator, key, 1, &encode(&request, 0));
+    let response = coordinator.call_flexible(key, 1, &encode(&request, 0));
     let response = response.expect("the coordinator responds");
     let topics = after_string(&response, 4 + 1);
     if response[topics] != 2 {
@@ -462,14 +462,6 @@ fn decode<R: Decodable>(body: Vec<u8>, version: i16) -> R {
     let response = R::decode(&mut body, version).expect("a response of this version");
     assert!(body.is_empty(), "{} bytes follow the response", body.len());
     response
-}
-
-/// Sends the body of a flexible request, and returns that of the response.
-fn call_raw(client: &mut Connection, key: i16, version: i16, body: &[u8]) -> io::Result<Vec<u8>> {
-    client.send(&raw_frame(key, version, true, body))?;
-    let frame = client.receive()?.ok_or(ErrorKind::UnexpectedEof)?;
-    // The header has the correlation id and no tagged fields.
-    Ok(frame[4 + 1..].to_vec())
 }
 
 /// The position after the compact string, or the null, that begins at `at`.

@@ -23,7 +23,7 @@ use protocol_tests::transactions::{
 };
 use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::{Connection, api_versions, group_id, str_bytes, topic_name};
-use protocol_tests::{Broker, BrokerKind, KafkaRelease, acls, skip_unless_barnabas};
+use protocol_tests::{Broker, BrokerKind, KafkaRelease, acls, skip_unless_barnabas, streams};
 
 /// Each release with its default metadata.version and share.version.
 const RELEASES: [(&str, i16, i16); 3] = [("4.2", 29, 1), ("4.3", 30, 1), ("4.4", 33, 2)];
@@ -76,7 +76,7 @@ fn assert_default_levels(client: &mut Connection, release: &str) {
     assert_eq!(levels.collect::<BTreeMap<_, _>>(), expected);
 }
 
-/// Adds a topic with two transactions, a classic, a consumer and a share group, an ACL and a user.
+/// Adds a topic with two transactions, a group of each type, an ACL and a user.
 fn write(client: &mut Connection, name: &str) {
     client.create_topic(name, 1);
     find_coordinator(client, GROUP, name);
@@ -96,6 +96,7 @@ fn write(client: &mut Connection, name: &str) {
         .with_topic_partitions(Some(Vec::new()));
     assert_eq!(client.call(1, &join).error_code, 0);
     set_start_offset(client, &format!("share-{name}"), (name, 0), 2);
+    assert_eq!(streams::join(client, &format!("streams-{name}"), name), 0);
 
     acls::create(
         client,
@@ -123,7 +124,7 @@ fn assert_written(client: &mut Connection, name: &str) {
     let own = groups.iter().filter(|it| it.group_id.ends_with(name));
     let mut types: Vec<_> = own.map(|it| it.group_type.to_lowercase()).collect();
     types.sort();
-    assert_eq!(types, ["classic", "consumer", "share"]);
+    assert_eq!(types, ["classic", "consumer", "share", "streams"]);
 }
 
 /// Starts a broker, checks what the earlier turns have written, adds to it, and stops.

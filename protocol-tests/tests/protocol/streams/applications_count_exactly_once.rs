@@ -10,6 +10,7 @@ use protocol_tests::cluster::{Cluster, QUICK_FAILOVER};
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::probes::newer;
 use protocol_tests::process::RunningProgram;
+use protocol_tests::streams::HEARTBEAT_KEY;
 use protocol_tests::tools::{read_with_kcat, start_java_source_at};
 use protocol_tests::transactions::{GROUP, find_coordinator};
 use protocol_tests::wait::{pause, poll};
@@ -17,8 +18,6 @@ use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, BrokerKind, KafkaRelease, skip_unless_barnabas};
 
 const LIMIT: Duration = Duration::from_secs(180);
-/// The API key of StreamsGroupHeartbeat.
-const HEARTBEAT_KEY: i16 = 88;
 const KEYS: usize = 6;
 const RECORDS_PER_STEP: usize = 50;
 

@@ -1,0 +1,49 @@
+//! A member of a streams group (KIP-1071) of raw requests, which `kafka-protocol` lacks.
+
+use crate::wire::Connection;
+
+/// The API key of StreamsGroupHeartbeat.
+pub const HEARTBEAT_KEY: i16 = 88;
+
+/// In a flexible version: null, an empty array, and the end of a structure without tagged fields.
+const NULL: u8 = 0;
+const EMPTY: u8 = 1;
+const END: u8 = 0;
+
+/// Joins a group with a topology that only reads one topic, and returns the error code.
+#[track_caller]
+pub fn join(coordinator: &mut Connection, group: &str, topic: &str) -> i16 {
+    let (is_present, is_absent, one_element) = (1, 0xff, 2);
+    let topology = [
+        &[is_present, 0, 0, 0, 0, one_element][..],
+        &short_string("0"),
+        &[one_element],
+        &short_string(topic),
+        // Patterns, changelogs, both kinds of repartition topics, and copartitioned topics.
+        &[EMPTY; 5],
+        &[END; 2],
+    ];
+    let request = [
+        &short_string(group)[..],
+        &short_string("member"),
+        // The epochs of the member and of the endpoints, the instance id and the rack.
+        &[0; 8],
+        &[NULL; 2],
+        &60_000_i32.to_be_bytes(),
+        &topology.concat(),
+        // The tasks of each role.
+        &[EMPTY; 3],
+        &short_string("process"),
+        // The endpoint, the tags, both lists of offsets, and the wish for a shutdown.
+        &[is_absent, NULL, NULL, NULL, 0, END],
+    ];
+    let response = coordinator.call_flexible(HEARTBEAT_KEY, 0, &request.concat());
+    let response = response.expect("the coordinator responds");
+    i16::from_be_bytes([response[4], response[5]])
+}
+
+/// A compact string whose length fits one byte.
+fn short_string(text: &str) -> Vec<u8> {
+    let length = i8::try_from(text.len() + 1).expect("the text is short");
+    [&length.to_be_bytes(), text.as_bytes()].concat()
+}
