@@ -230,6 +230,20 @@ fn an_unfinished_installation_keeps_the_records_after_its_snapshot() {
     assert_eq!(open::open(&settings, Disk).unwrap().log.end_offset(), 3);
 }
 
+#[test]
+fn a_fetched_snapshot_replaces_a_longer_log_of_an_earlier_epoch() {
+    let dir = TempDir::new();
+    let (mut of_leader, mut own) = (History::default(), History::default());
+    (0..3).for_each(|_| of_leader.push(5, "kept", 1));
+    (0..6).for_each(|_| own.push(2, "lost", 1));
+    // Apache Kafka was killed after it had stored the snapshot, and before it deleted its log.
+    of_leader.write(dir.path(), 0, 3);
+    own.write(dir.path(), 0, 0);
+    let settings = Settings::single_voter(NodeId(1), DirectoryId(Uuid::ONE), dir.path().to_owned());
+    let log = open::open(&settings, Disk).unwrap().log;
+    assert_eq!((log.end_offset(), log.last_epoch()), (3, 5));
+}
+
 #[tokio::test]
 async fn an_older_log_that_ends_with_the_snapshot_gets_no_vote() {
     let (dir, voters) = (TempDir::new(), LocalTransport::default());

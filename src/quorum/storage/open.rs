@@ -199,7 +199,10 @@ fn choose_log_start(
             let is_later = log.first_epoch().is_none_or(|epoch| epoch >= pending.epoch);
             return (pending, first != pending.offset || !is_later);
         }
-        if id.end_offset > log.end_offset() {
+        // Apache Kafka marks no installation. The log that it was about to delete may be longer
+        // than the snapshot, but then ends in an earlier epoch.
+        let is_outdated = log.first_epoch().is_some() && log.last_epoch() < id.epoch;
+        if id.end_offset > log.end_offset() || is_outdated {
             let known = saved.current.filter(|current| is_after(current, id));
             return (known.unwrap_or_else(|| log_start_after_snapshot(id)), true);
         }
