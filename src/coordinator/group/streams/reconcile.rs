@@ -28,10 +28,11 @@ pub(super) fn reconcile(
     owned: Option<&Tasks>,
 ) -> Result<Option<CurrentAssignment>, Refusal> {
     let current = &member.current;
-    let may_own = |tasks: &Tasks| owned.is_none_or(|owned| owned.intersects(tasks));
     let epoch_while_revoking = match current.state {
         MemberState::Stable if current.epoch == target.epoch => return Ok(None),
-        MemberState::UnrevokedTasks if may_own(&current.revoking) => return Ok(None),
+        MemberState::UnrevokedTasks if may_own(owned, &current.revoking, &current.assigned) => {
+            return Ok(None);
+        }
         MemberState::UnrevokedTasks => current.epoch.saturating_add(1),
         MemberState::Stable | MemberState::UnreleasedTasks => current.epoch,
         MemberState::Unknown if owned.is_some_and(Tasks::is_empty) => target.epoch,
@@ -60,7 +61,7 @@ pub(super) fn reconcile(
         previous_epoch: current.epoch,
         ..CurrentAssignment::default()
     };
-    if !revoking.is_empty() && may_own(&revoking) {
+    if !revoking.is_empty() && may_own(owned, &revoking, &demoted) {
         (next.epoch, next.state) = (epoch_while_revoking, MemberState::UnrevokedTasks);
         (next.assigned, next.revoking) = (kept.union(&promoted).union(&demoted), revoking);
     } else {
@@ -73,6 +74,16 @@ pub(super) fn reconcile(
     }
     next.assignment_epochs = assignment_epochs(current, &next);
     Ok((next != *current).then_some(next))
+}
+
+/// Whether a member may still have a task of `revoking` in a role that `assigned` does not give it.
+fn may_own(owned: Option<&Tasks>, revoking: &Tasks, assigned: &Tasks) -> bool {
+    owned.is_none_or(|owned| {
+        // A member that has missed the promotion of a copy reports the task in its former role.
+        let unassigned = owned.difference(assigned);
+        let copies = unassigned.standby.union(&unassigned.warmup);
+        owned.intersects(revoking) || !copies.intersection(&revoking.active).is_empty()
+    })
 }
 
 /// Those of the `wanted` tasks that no other member keeps from this one.

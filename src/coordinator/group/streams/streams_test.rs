@@ -43,6 +43,26 @@ fn a_standby_task_becomes_active_when_its_owner_leaves() {
 }
 
 #[test]
+fn a_member_that_has_missed_a_promotion_closes_its_copy_before_its_process_gets_the_task() {
+    let mut group = group_in_handover(&[("group.streams.num.standby.replicas", "1")]);
+    group.beats(heartbeat("a", 2));
+    group.beats(owning("a", 2, &[0, 1], &[2, 3]));
+    group.beats(heartbeat("b", -1));
+    // This response is lost.
+    assert_eq!(group.beats(heartbeat("a", 3)), "4 [0, 1, 2, 3] []");
+    let mut second_thread = join("c");
+    second_thread.process_id = Some(arc("a"));
+    assert_eq!(group.beats(second_thread), "5 [] []");
+    for epoch in [3, 4] {
+        let with_copies = owning("a", epoch, &[0, 1], &[2, 3]);
+        assert_eq!(group.beats(with_copies), "4 [0, 1] []");
+        assert_eq!(group.beats(heartbeat("c", 5)), "5");
+    }
+    assert_eq!(group.beats(owning("a", 4, &[0, 1], &[])), "5");
+    assert_eq!(group.beats(heartbeat("c", 5)), "5 [2, 3] []");
+}
+
+#[test]
 fn a_member_that_has_missed_a_response_gets_its_tasks_again() {
     let mut group = group_in_handover(&[]);
     group.beats(heartbeat("a", 2));
