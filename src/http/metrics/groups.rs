@@ -188,3 +188,84 @@ fn weight(lags: &[Lag]) -> f64 {
     let of_age = |lag: &Lag| lag.seconds.unwrap_or(0.0) * RECORDS_PER_SECOND;
     lags.iter().map(|lag| records(lag) + of_age(lag)).sum()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::NodeConnector;
+    use crate::coordinator::group::requests::{Client, StreamsHeartbeat};
+    use crate::coordinator::lag::LagLookup;
+    use crate::coordinator::testkit::{NODE_ID, TestGroupNode, new_topic_records, topic_id};
+    use crate::log::testkit::batch;
+    use crate::protocol::newer::streams::{Subtopology, Topology};
+    use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
+    use crate::replica::TransactionVerification;
+
+    fn streams_join(group: &str, source: &str) -> StreamsHeartbeat {
+        let subtopology = Subtopology {
+            source_topics: vec![source.into()],
+            ..Subtopology::default()
+        };
+        let message = StreamsGroupHeartbeatRequest {
+            group_id: group.into(),
+            member_id: "m".into(),
+            rebalance_timeout_ms: 1000,
+            topology: Some(Topology {
+                epoch: 0,
+                subtopologies: vec![subtopology],
+            }),
+            active_tasks: Some(Vec::new()),
+            standby_tasks: Some(Vec::new()),
+            warmup_tasks: Some(Vec::new()),
+            ..Default::default()
+        };
+        StreamsHeartbeat {
+            message: Arc::new(message),
+            client: Client::default(),
+            supports_tag_status: true,
+        }
+    }
+
+    #[tokio::test]
+    async fn streams_groups_have_a_state_members_an_epoch_and_a_lag() {
+        let mut node = TestGroupNode::start(&[("group.streams.initial.rebalance.delay.ms", "0")]);
+        let (image, changes) = node.apply_metadata(&new_topic_records("t", topic_id(1), 1));
+        node.replicas.apply_metadata_changes(&image, &changes);
+        node.reload_groups();
+        let partition = node.replicas.partition(topic_id(1), 0).unwrap();
+        let append = partition.append(batch(5, 10), TransactionVerification::NotRequired, true);
+        append.await.unwrap();
+        node.commit("t", 2).await.unwrap();
+        for (group, source) in [("g", "t"), ("h", "missing")] {
+            let joined = node.groups.send(group, streams_join(group, source)).await;
+            joined.unwrap().unwrap();
+        }
+
+        let (summaries, _) = node.groups.summaries().await;
+        let connector = NodeConnector::new("PLAINTEXT", None);
+        let image = Arc::new(move || image.clone());
+        let lookup = LagLookup::new(NODE_ID, node.replicas.clone(), connector, image);
+        let lags = LagHistory::default().lags(&summaries, &lookup).await;
+        let mut out = Exposition::new();
+        count_groups(&mut out, &summaries);
+        for (summary, lags) in summaries.into_iter().zip(lags) {
+            let label = LabelValue::from(&*summary.group);
+            let group = ListedGroup {
+                summary,
+                lags,
+                label,
+            };
+            group.collect(&mut out);
+        }
+        let text = out.into_text();
+        for sample in [
+            r#"barnabas_consumergroups{protocol="streams",state="Stable"} 1"#,
+            r#"barnabas_consumergroups{protocol="streams",state="NotReady"} 1"#,
+            r#"kafka_consumergroup_members{consumergroup="g"} 1"#,
+            r#"barnabas_consumergroup_epoch{consumergroup="g"} 2"#,
+            r#"barnabas_consumergroup_total_lag{consumergroup="g"} 3"#,
+        ] {
+            assert!(text.lines().any(|it| it == sample), "{sample} in {text}");
+        }
+    }
+}
