@@ -29,6 +29,8 @@ pub(crate) mod session;
 pub(crate) mod stats;
 
 #[cfg(test)]
+mod confirmation_test;
+#[cfg(test)]
 pub(crate) mod testkit;
 
 pub(crate) use self::manager::ShareManager;

@@ -13,6 +13,18 @@ use crate::os::tasks::Tasks;
 /// Creates a manager that sees only the current metadata image of a node, and no controller.
 pub(crate) fn new_share_manager(node: &TestGroupNode) -> Arc<ShareManager> {
     let image = Arc::new(node.image.clone());
+    ShareManager::new(
+        node.options.clone(),
+        Arc::new(move || image.clone()),
+        node.new_persister(),
+        new_dead_letter_writer(node),
+        Tasks::new(),
+    )
+}
+
+/// Creates a writer of dead letters with the same view.
+pub(super) fn new_dead_letter_writer(node: &TestGroupNode) -> Arc<DeadLetterWriter> {
+    let image = Arc::new(node.image.clone());
     let image = Arc::new(move || image.clone());
     let route = ControllerRoute {
         node_id: NODE_ID,
@@ -22,12 +34,5 @@ pub(crate) fn new_share_manager(node: &TestGroupNode) -> Arc<ShareManager> {
     };
     let (options, replicas) = (node.options.clone(), node.replicas.clone());
     let connections = (&route.connector, route.channel());
-    let dead_letters = DeadLetterWriter::new(options.clone(), replicas, connections, image.clone());
-    ShareManager::new(
-        options,
-        image,
-        node.new_persister(),
-        Arc::new(dead_letters),
-        Tasks::new(),
-    )
+    Arc::new(DeadLetterWriter::new(options, replicas, connections, image))
 }
