@@ -154,6 +154,12 @@ async fn stuck_writes_hold_up_another_partition_for_one_second_in_all() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_partition_between_two_stuck_ones_delivers_after_one_second() {
+    let leader = Leader::start(&[&[STUCK], &[QUICK], &[STUCK]]).await;
+    assert_eq!(leader.fetch(clock::now(), 0).await, (Some(1), 1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_failed_write_is_repeated_for_a_waiting_fetch() {
     let failed = (QUICK.0, Err(ErrorCode::CoordinatorNotAvailable));
     let leader = Leader::start(&[&[failed]]).await;

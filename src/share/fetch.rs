@@ -141,9 +141,14 @@ impl ShareFetch<'_> {
             }
             if done >= requested && !partitions[*at].is_confirmed_since(since) {
                 let rest = ready[done..].iter().map(|at| &partitions[*at]);
-                let confirmations = Confirmations::request(rest, self.demand.max_records, since);
-                requested = done + confirmations.count;
                 let until = *wait_end.get_or_insert_with(|| clock::now() + CONFIRMATION_WAIT_MAX);
+                // After that time only the last request is awaited, so it covers all that remain.
+                let records = match clock::now() < until {
+                    true => self.demand.max_records,
+                    false => i64::MAX,
+                };
+                let confirmations = Confirmations::request(rest, records, since);
+                requested = done + confirmations.count;
                 let nothing_else = attempt.bytes == 0 && requested == ready.len();
                 tokio::select! {
                     biased;
