@@ -418,7 +418,7 @@ fn refuse_names(
 }
 
 /// Checks limits on changes at run time: a number of threads may at most double or halve in one
-/// step, and local retention must not exceed total retention.
+/// step, local retention must not exceed total retention, and a copy lag must not exceed either.
 fn check_dynamic_limits(current: &BrokerConfig, next: &BrokerConfig) -> Result<(), ConfigError> {
     for name in THREAD_OPTIONS {
         let number =
@@ -445,6 +445,30 @@ fn check_dynamic_limits(current: &BrokerConfig, next: &BrokerConfig) -> Result<(
     topic::check_local_retention(
         ("log.local.retention.bytes", next.log_local_retention_bytes),
         ("log.retention.bytes", next.log_retention_bytes),
+    )?;
+    // A start accepts any lag, and such a file must not prevent the changes of other options.
+    match check_copy_lags(current) {
+        Ok(()) => check_copy_lags(next),
+        Err(_) => Ok(()),
+    }
+}
+
+fn check_copy_lags(config: &BrokerConfig) -> Result<(), ConfigError> {
+    topic::check_copy_lag(
+        ("log.remote.copy.lag.ms", config.log_remote_copy_lag_ms),
+        ("log.local.retention.ms", config.log_local_retention_ms),
+        config.retention_ms(),
+    )?;
+    topic::check_copy_lag(
+        (
+            "log.remote.copy.lag.bytes",
+            config.log_remote_copy_lag_bytes,
+        ),
+        (
+            "log.local.retention.bytes",
+            config.log_local_retention_bytes,
+        ),
+        config.log_retention_bytes,
     )
 }
 

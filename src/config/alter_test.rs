@@ -196,6 +196,26 @@ fn appending_to_an_unset_list_starts_from_its_default() {
 }
 
 #[test]
+fn a_change_must_not_raise_the_copy_lag_of_a_broker_above_its_retention() {
+    let check = |in_file: &str, at_run_time: &str| {
+        let (lag, mut layers) = ("log.remote.copy.lag.ms", changed_layers());
+        layers.file.0.insert(lag.to_owned(), in_file.to_owned());
+        let new = values(&[("log.retention.ms", "7000"), (lag, at_run_time)]);
+        let current = layers.to_config().unwrap();
+        let checked = alter::check_broker(BrokerTarget::Node, &new, &layers, &current);
+        format_response(checked.map(drop))
+    };
+    assert_eq!(check("0", "7000"), "0 null");
+    assert_eq!(check("7001", "7001"), "0 null");
+    let refusal = check("0", "7001");
+    let reason = "must not exceed log.local.retention.ms (effective value: 7000)";
+    assert!(
+        refusal.starts_with("42 ") && refusal.contains(reason),
+        "{refusal}"
+    );
+}
+
+#[test]
 fn a_value_must_fit_into_a_record() {
     let change = ConfigChange {
         name: "leader.replication.throttled.replicas".to_owned(),

@@ -102,10 +102,10 @@ config_keys! {
     "preallocate" preallocate: bool = "false", Any, Dynamic
         from ["log.preallocate"];
     /// The bytes of newer records after which a closed segment is copied to remote storage.
-    "remote.copy.lag.bytes": i64 = "-1", AtLeast(-1), Dynamic
+    "remote.copy.lag.bytes" remote_copy_lag_bytes: i64 = "-1", AtLeast(-1), Dynamic
         from ["log.remote.copy.lag.bytes"], Newer, Tiered;
     /// The age at which a closed segment is copied to remote storage.
-    "remote.copy.lag.ms": i64 = "0", AtLeast(-1), Dynamic
+    "remote.copy.lag.ms" remote_copy_lag_ms: i64 = "0", AtLeast(-1), Dynamic
         from ["log.remote.copy.lag.ms"], Newer, Tiered;
     /// Whether a tiered topic stops copying segments to remote storage.
     "remote.log.copy.disable" remote_log_copy_disable: bool = "false", Any, Dynamic, Tiered;
@@ -262,6 +262,16 @@ impl TopicConfig {
             ("local.retention.ms", self.local_retention_ms),
             ("retention.ms", self.retention_ms),
         )?;
+        check_copy_lag(
+            ("remote.copy.lag.bytes", self.remote_copy_lag_bytes),
+            ("local.retention.bytes", self.local_retention_bytes),
+            self.retention_bytes,
+        )?;
+        check_copy_lag(
+            ("remote.copy.lag.ms", self.remote_copy_lag_ms),
+            ("local.retention.ms", self.local_retention_ms),
+            self.retention_ms,
+        )?;
         self.check_disabled_copying()
     }
 
@@ -302,6 +312,26 @@ pub(super) fn check_local_retention(
         _ => return Ok(()),
     };
     Err(ConfigError::invalid_value(local.0, local.1, why))
+}
+
+/// Checks that a segment is due for remote storage before its local retention ends (KIP-1241).
+pub(super) fn check_copy_lag(
+    lag: (&str, i64),
+    local: (&str, i64),
+    total_retention: i64,
+) -> Result<(), ConfigError> {
+    let limit = match local.1 {
+        -2 => total_retention,
+        own => own,
+    };
+    if limit < 0 || lag.1 <= limit {
+        return Ok(());
+    }
+    let why = format!(
+        "Value must not exceed {} (effective value: {limit})",
+        local.0
+    );
+    Err(ConfigError::invalid_value(lag.0, lag.1, why))
 }
 
 const KEEPS_REMOTE_DATA: &str = "It is invalid to disable remote storage without deleting remote \
@@ -357,6 +387,29 @@ mod tests {
             ("local.retention.ms", "5"),
         ];
         assert!(refusal(&stopped).starts_with("When `remote.log.copy.disable` is set to true"));
+    }
+
+    #[test]
+    fn the_copy_lag_of_a_tiered_topic_must_not_exceed_its_local_retention() {
+        let lag = ("remote.copy.lag.ms", "6");
+        assert_eq!(
+            refusal(&[lag, ("retention.ms", "5")]),
+            "Invalid value 6 for configuration remote.copy.lag.ms: Value must not exceed \
+             local.retention.ms (effective value: 5)"
+        );
+        let bytes = [
+            ("remote.copy.lag.bytes", "6"),
+            ("local.retention.bytes", "0"),
+        ];
+        assert!(refusal(&bytes).ends_with("local.retention.bytes (effective value: 0)"));
+        let is_valid = |more: &[(&str, &str)]| tiered(more).check_consistency(true, false).is_ok();
+        assert!(is_valid(&[lag, ("retention.ms", "6")]));
+        assert!(is_valid(&[lag, ("retention.ms", "-1")]));
+        assert!(is_valid(&[
+            lag,
+            ("retention.ms", "5"),
+            ("remote.storage.enable", "false")
+        ]));
     }
 
     #[test]

@@ -8,9 +8,10 @@ macro_rules! tiered_storage_keys {
     /// The age of a tiered log on the local disk; -2 for its whole age.
     "log.local.retention.ms" log_local_retention_ms: i64 = "-2", AtLeast(-2), ClusterWide, Tiered;
     /// The bytes of newer records after which a closed segment is copied to remote storage.
-    "log.remote.copy.lag.bytes": i64 = "-1", AtLeast(-1), ClusterWide, Tiered;
+    "log.remote.copy.lag.bytes"
+        log_remote_copy_lag_bytes: i64 = "-1", AtLeast(-1), ClusterWide, Tiered;
     /// The age at which a closed segment is copied to remote storage.
-    "log.remote.copy.lag.ms": i64 = "0", AtLeast(-1), ClusterWide, Tiered;
+    "log.remote.copy.lag.ms" log_remote_copy_lag_ms: i64 = "0", AtLeast(-1), ClusterWide, Tiered;
     /// Whether an empty follower begins at the first offset that is not in remote storage.
     "follower.fetch.last.tiered.offset.enable": bool = "false", Any, ClusterWide, Tiered;
     /// Whether topics can keep old segments in remote storage.
