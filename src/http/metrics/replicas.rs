@@ -243,8 +243,11 @@ impl Replica {
         let (name, state, offsets) = (&self.partition.name, &self.state, self.partition.offsets());
         let (in_sync, is_leader) = (state.isr.len(), self.is_leader);
         let unstable = (offsets.high_watermark - offsets.last_stable_offset).max(0);
+        let retention_bytes = self.partition.reader().config().retention_bytes;
+        let retained = retention_percent(self.size, retention_bytes);
         let mut samples = vec![
             (Metric::LogSize, self.size.value()),
+            (Metric::RetentionPercent, retained.value()),
             (Metric::LogEndOffset, offsets.log_end_offset.value()),
             (
                 Metric::LogSegments,
@@ -300,5 +303,22 @@ impl Replica {
             &[&LabelValue::from(&*name.topic), &name.partition.into()],
             &samples,
         );
+    }
+}
+
+/// The result exceeds 100 until retention can delete a whole segment.
+fn retention_percent(size: u64, retention_bytes: i64) -> u64 {
+    let limit = u64::try_from(retention_bytes).unwrap_or(0);
+    size.saturating_mul(100).checked_div(limit).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_log_with_a_size_limit_has_a_percentage_of_it() {
+        let percents = [-1, 0, 3000, 500].map(|limit| retention_percent(1000, limit));
+        assert_eq!(percents, [0, 0, 33, 200]);
     }
 }

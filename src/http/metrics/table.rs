@@ -283,6 +283,8 @@ metrics! {
     "Storage" {
         /// Bytes in the segments of a replica.
         LogSize: Gauge "kafka_log_log_size" [topic, partition];
+        /// Size of a replica in percent of retention.bytes; 0 without such a limit.
+        RetentionPercent: Gauge "kafka_log_log_retentionsizein_percent" [topic, partition];
         /// Log end offset of a replica.
         LogEndOffset: Gauge "kafka_log_log_logendoffset" [topic, partition];
         /// Segments of a replica.
