@@ -20,12 +20,14 @@
 //! - `share_groups`: the offsets of share groups.
 //! - `storage`: directories and compaction.
 //! - `quorum`: the quorum and the controller.
+//! - `features`: the levels of features.
 //! - `process`: the program and its process.
 
 mod busiest;
 mod caps;
 mod clients;
 mod exposition;
+mod features;
 mod groups;
 mod lag;
 mod markdown;

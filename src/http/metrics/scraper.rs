@@ -14,7 +14,7 @@ use super::groups::GroupMetrics;
 use super::recent::Readings;
 use super::replicas::{self, ReplicaMetrics};
 use super::table::Metric;
-use super::{process, quorum, requests, share_partitions, share_state, storage};
+use super::{features, process, quorum, requests, share_partitions, share_state, storage};
 use crate::client::HostAndPort;
 use crate::http::view::NodeView;
 use crate::metadata::image::MetadataImage;
@@ -91,6 +91,7 @@ impl History {
             replicas::collect_leaderless(out, &image, caps);
         }
         quorum::collect_quorum(out, (quorum, position), &mut self.quorum, now);
+        features::collect(out, &image.features, quorum.kraft_version());
         if node.roles.controller {
             quorum::collect_voters(out, quorum, config);
             quorum::collect_controller(out, quorum, is_active);

@@ -383,6 +383,14 @@ metrics! {
         /// controller.quorum.fetch.timeout.ms.
         IsVoterResponding: Gauge "barnabas_quorum_voter_responding" [voter];
     }
+    "Features" {
+        /// Finalized level of a feature in the metadata of this node; 0 if it is disabled.
+        FinalizedLevel: Gauge "kafka_server_metadataloader_finalizedlevel" [featureName];
+        /// Lowest level of a feature that this node supports.
+        MinSupportedLevel: Gauge "barnabas_feature_min_supported_level" [featureName];
+        /// Highest level of a feature that this node supports.
+        MaxSupportedLevel: Gauge "barnabas_feature_max_supported_level" [featureName];
+    }
     "Process" {
         /// 1, with the version and the commit of the program, and the id and the roles of the node.
         BuildInfo: Gauge "barnabas_build_info" [version, commit, node_id, roles];
