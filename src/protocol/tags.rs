@@ -24,8 +24,8 @@ pub(crate) const HELD_LOCK: i32 = 1001;
 /// expects. In the response: whether they are right. See [`super::process_check`].
 pub(crate) const PROCESS_CHECK: i32 = 1000;
 
-/// In an ApiVersions request of `barnabas health`, without content. In the response: one byte, which is
-/// 1 if the node has contact with an active controller and 0 otherwise.
+/// In an ApiVersions request of `barnabas health` or `barnabas check`, without content. In the response:
+/// one byte, which is 1 if the node has contact with an active controller and 0 otherwise.
 pub(crate) const HAS_QUORUM: i32 = 1001;
 
 /// In the partition of a controller's Fetch request for the metadata log, without content. In the

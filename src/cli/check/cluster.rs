@@ -8,8 +8,8 @@ use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult,
 };
 use kafka_protocol::messages::{
-    ApiKey, ApiVersionsResponse, DescribeConfigsRequest, ListConfigResourcesRequest,
-    MetadataResponse,
+    ApiKey, ApiVersionsResponse, DescribeAclsRequest, DescribeAclsResponse, DescribeConfigsRequest,
+    ListConfigResourcesRequest, MetadataResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -22,6 +22,8 @@ use crate::config::{BrokerConfig, OptionValues};
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
 use crate::protocol::error::ErrorCode;
+use crate::protocol::tags;
+use crate::security::acl::{self, OperationCode, PatternType, Permission};
 use crate::server::rehearsal::check_option_names;
 use crate::tools::Access;
 
@@ -47,11 +49,13 @@ pub(super) async fn check(
         EndpointType::Controller => "controller",
     };
     let (mut checked, mut lists_resources) = (Vec::new(), true);
+    let mut may_lose_acls = false;
     for id in Vec::from_iter(cluster.brokers().keys().copied()) {
         let place = format!("{role} {id}");
         match check_node(&mut cluster, id, &place, report).await {
             Ok(versions) => {
                 lists_resources &= can_list_resources(&versions);
+                may_lose_acls |= applies_ranges_below_their_level(&versions);
                 checked.push(id.to_string());
             }
             Err(why) => report_unread(&place, why, report),
@@ -71,6 +75,13 @@ pub(super) async fn check(
         && let Err(why) = check_resources(&mut cluster, lists_resources, report).await
     {
         report_unread("topics and groups", why, report);
+    }
+    if kind == EndpointType::Broker && may_lose_acls {
+        let described = cluster.call(Target::Any, &describe_acls_request()).await;
+        if let Err(why) = described.and_then(|response| check_acls(response, report)) {
+            let remedy = "Check again with a user who has Describe on the cluster.";
+            report.add(Severity::Unchecked, "the ACLs", why, remedy);
+        }
     }
 }
 
@@ -120,7 +131,10 @@ async fn check_node(
     place: &str,
     report: &mut Report,
 ) -> Result<ApiVersionsResponse, ClientError> {
-    let (target, request) = (Target::Broker(id), api_versions_request());
+    let target = Target::Broker(id);
+    // Only a node of Barnabas returns this field.
+    let request =
+        api_versions_request().with_unknown_tagged_field(tags::HAS_QUORUM, Default::default());
     let versions = cluster.call_once(target, &request, i16::MAX).await?;
     check_code(versions.error_code, None)?;
     check_release(&versions, place, report);
@@ -215,6 +229,42 @@ fn check_options(entries: Vec<DescribeConfigsResourceResult>, place: &str, repor
 fn can_list_resources(versions: &ApiVersionsResponse) -> bool {
     let mut apis = versions.api_keys.iter();
     apis.any(|it| it.api_key == ApiKey::ListConfigResources as i16 && it.max_version >= 1)
+}
+
+/// Whether a node runs Apache Kafka 4.4 or later in a cluster below the level for ranges in ACLs.
+fn applies_ranges_below_their_level(versions: &ApiVersionsResponse) -> bool {
+    let needed = MetadataVersion::CIDR_ACLS.0;
+    let mut supported = versions.supported_features.iter();
+    let mut finalized = versions.finalized_features.iter();
+    !versions
+        .unknown_tagged_fields
+        .contains_key(&tags::HAS_QUORUM)
+        && supported.any(|it| it.name.as_str() == METADATA_VERSION && it.max_version >= needed)
+        && finalized.any(|it| it.name.as_str() == METADATA_VERSION && it.max_version_level < needed)
+}
+
+fn describe_acls_request() -> DescribeAclsRequest {
+    DescribeAclsRequest::default()
+        .with_resource_type_filter(acl::ResourceType::ANY.0)
+        .with_resource_name_filter(None)
+        .with_pattern_type_filter(PatternType::ANY.0)
+        .with_principal_filter(None)
+        .with_host_filter(None)
+        .with_operation(OperationCode::ANY.0)
+        .with_permission_type(Permission::ANY.0)
+}
+
+fn check_acls(response: DescribeAclsResponse, report: &mut Report) -> Result<(), ClientError> {
+    if response.error_code == ErrorCode::SecurityDisabled.code() {
+        return Ok(());
+    }
+    check_code(response.error_code, response.error_message)?;
+    let acls = response.resources.iter().flat_map(|it| &it.acls);
+    let hosts = acls.map(|it| (it.principal.as_str(), it.host.as_str()));
+    for (principal, host) in BTreeSet::from_iter(hosts) {
+        metadata::check_acl_host(principal, host, Severity::Blocker, report);
+    }
+    Ok(())
 }
 
 async fn check_resources(
@@ -344,21 +394,43 @@ mod tests {
     use kafka_protocol::messages::api_versions_response::{
         FinalizedFeatureKey, SupportedFeatureKey,
     };
+    use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 
     use super::*;
 
-    fn release(finalized: Option<i16>, supported: i16) -> (u8, String) {
+    fn versions(finalized: Option<i16>, supported: i16) -> ApiVersionsResponse {
         let finalized = finalized.map(|level| {
             let feature = FinalizedFeatureKey::default().with_name(METADATA_VERSION.into());
             feature.with_max_version_level(level)
         });
         let feature = SupportedFeatureKey::default().with_name(METADATA_VERSION.into());
-        let versions = ApiVersionsResponse::default()
+        ApiVersionsResponse::default()
             .with_finalized_features(Vec::from_iter(finalized))
-            .with_supported_features(vec![feature.with_max_version(supported)]);
+            .with_supported_features(vec![feature.with_max_version(supported)])
+    }
+
+    fn release(finalized: Option<i16>, supported: i16) -> (u8, String) {
         let mut report = Report::default();
-        check_release(&versions, "broker 1", &mut report);
+        check_release(&versions(finalized, supported), "broker 1", &mut report);
         (report.exit_code(), report.to_string())
+    }
+
+    #[test]
+    fn a_range_in_an_acl_is_a_blocker_where_kafka_applies_it_below_its_level() {
+        let kafka = versions(Some(31), 33);
+        assert!(applies_ranges_below_their_level(&kafka));
+        let barnabas = kafka.with_unknown_tagged_field(tags::HAS_QUORUM, Default::default());
+        for other in [barnabas, versions(Some(32), 33), versions(Some(30), 30)] {
+            assert!(!applies_ranges_below_their_level(&other), "{other:?}");
+        }
+        for (host, code) in [("10.0.0.0/8", 1), ("10.0.0.1", 0), ("no/range", 0)] {
+            let described = AclDescription::default().with_host(host.into());
+            let resource = DescribeAclsResource::default().with_acls(vec![described]);
+            let response = DescribeAclsResponse::default().with_resources(vec![resource]);
+            let mut report = Report::default();
+            assert!(check_acls(response, &mut report).is_ok());
+            assert_eq!(report.exit_code(), code, "{report}");
+        }
     }
 
     #[test]

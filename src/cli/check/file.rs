@@ -1,6 +1,7 @@
 //! Checks a `server.properties` as a start reads it, with the key stores, JAAS entries and
 //! directories that it names.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::metadata;
@@ -14,6 +15,7 @@ use crate::config::{BrokerConfig, OptionValues, properties};
 use crate::log::layout::META_PROPERTIES;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::{Resource, ResourceType};
+use crate::metadata::version::MetadataVersion;
 use crate::os::disk::Disk;
 use crate::server::rehearsal::{Rehearsal, Step};
 
@@ -147,6 +149,22 @@ fn check_directories(config: &BrokerConfig, rehearsal: &Rehearsal, report: &mut 
         let levels: Vec<_> = image.features.enabled_levels().collect();
         metadata::check_levels(&levels, &metadata_dir, report);
         check_stored_options(image, config, report);
+        if !config.authorizer_class_name.trim().is_empty() {
+            check_stored_acls(image, report);
+        }
+    }
+}
+
+/// The directories do not show which release runs the node, so these findings are only warnings.
+fn check_stored_acls(image: &MetadataImage, report: &mut Report) {
+    if image.features.metadata_version() < MetadataVersion::CIDR_ACLS {
+        let hosts = image
+            .acls
+            .iter()
+            .map(|(_, acl)| (&acl.principal, &acl.host));
+        for (principal, host) in BTreeSet::from_iter(hosts) {
+            metadata::check_acl_host(principal, host, Severity::Warning, report);
+        }
     }
 }
 
@@ -192,6 +210,30 @@ fn compare_with_file(dynamic: &OptionValues, file: &OptionValues, node: &str, re
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::Uuid;
+    use crate::metadata::record::{FeatureLevelRecord, Record};
+    use crate::security::acl::Acl;
+
+    #[test]
+    fn a_stored_range_in_an_acl_is_reported_below_its_level() {
+        for (level, host, expected) in [
+            (31, "10.0.0.0/8", "Where: User:ann from 10.0.0.0/8"),
+            (31, "10.0.0.1", "warnings: 0."),
+            (32, "10.0.0.0/8", "warnings: 0."),
+        ] {
+            let (mut image, mut report) = (MetadataImage::default(), Report::default());
+            let record = Record::FeatureLevel(FeatureLevelRecord {
+                name: "metadata.version".to_owned(),
+                feature_level: level,
+            });
+            image.replay(&record).unwrap();
+            let acl = Acl::parse(&format!("DENY User:ann {host} READ TOPIC LITERAL orders"));
+            image.acls.insert(Uuid::ZERO, acl);
+            check_stored_acls(&image, &mut report);
+            let text = report.to_string();
+            assert!(report.exit_code() == 0 && text.contains(expected), "{text}");
+        }
+    }
 
     #[test]
     fn a_login_that_was_changed_at_run_time_must_be_in_the_file() {

@@ -1,4 +1,5 @@
-//! Judges what a cluster has stored: its feature levels, and the options of topics and groups.
+//! Judges what a cluster has stored: its feature levels, its ACLs, and the options of topics and
+//! groups.
 
 use super::advice;
 use super::report::{Report, Severity};
@@ -10,6 +11,7 @@ use crate::config::topic::TOPIC_KEYS;
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::metadata::support;
 use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
+use crate::security::acl::Network;
 use crate::server::is_tiered;
 
 /// Reports the finalized levels that this release does not support.
@@ -30,6 +32,27 @@ pub(super) fn check_levels(levels: &[(&str, i16)], place: &str, report: &mut Rep
         shown.sort_unstable();
         report.add_subject(format!("the levels {}", shown.join(", ")));
     }
+}
+
+/// Reports an ACL whose host is a range of addresses, in a cluster below the level for ranges.
+/// Kafka 4.4 applies it there and earlier releases do not, so the caller chooses the severity.
+pub(super) fn check_acl_host(principal: &str, host: &str, severity: Severity, report: &mut Report) {
+    if !matches!(Network::of_host(host), Some(Ok(_))) {
+        return;
+    }
+    let level = MetadataVersion::CIDR_ACLS.0;
+    report.add(
+        severity,
+        &format!("{principal} from {host}"),
+        format_args!(
+            "an ACL for a range of addresses neither allows nor denies anything below \
+             metadata.version {level}, although it does in Apache Kafka 4.4"
+        ),
+        format_args!(
+            "Replace it with ACLs for single addresses, or delete it. On Kafka 4.4 you can instead \
+             upgrade metadata.version to {level}."
+        ),
+    );
 }
 
 /// Judges the options that are set for a topic, a group or a subscription to client metrics.

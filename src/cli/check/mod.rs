@@ -6,7 +6,7 @@
 //! - `file`: checks a `server.properties`, with the files and directories that it names
 //! - `cluster`: checks the running brokers or controllers
 //! - `options`: judges the options of one node
-//! - `metadata`: judges feature levels, and the options of topics and groups
+//! - `metadata`: judges feature levels, ACLs, and the options of topics and groups
 //! - `advice`: what to do about an option
 //! - `report`: the findings, their text and the exit code
 
