@@ -18,7 +18,7 @@ use crate::os::{clock, net};
 use crate::security::fuzz;
 use crate::security::sasl::listener::ListenerSasl;
 use crate::security::sasl::step::Step;
-use crate::security::sasl::testkit::{OAUTH, Stored, listener, log_in, login};
+use crate::security::sasl::testkit::{OAUTH, Stored, listener, log_in, login, try_listener};
 
 struct Signer {
     id: &'static str,
@@ -201,6 +201,30 @@ async fn only_a_missing_expectation_can_be_waived() {
     wait_for_outcome(&server, &for_others, "User:ann").await;
     let server = issuer.listener(&format!("{allow}=true\n{AUDIENCES}"));
     wait_for_outcome(&server, &for_others, "audience").await;
+}
+
+#[tokio::test]
+async fn a_waiver_that_is_set_to_false_needs_the_expectation() {
+    let issuer = Issuer::start(None);
+    for claim in ["audience", "issuer"] {
+        let load = |options: &str| {
+            let text = format!(
+                "sasl.enabled.mechanisms=OAUTHBEARER\nsasl.jaas.config={OAUTH};\n\
+                 sasl.oauthbearer.jwks.endpoint.url={}\n{options}",
+                issuer.url
+            );
+            try_listener(&text, "").map(drop)
+        };
+        let strict = format!("sasl.oauthbearer.allow.unverified.{claim}=false");
+        let expected = format!("sasl.oauthbearer.expected.{claim}");
+        assert_eq!(load(""), Ok(()));
+        assert_eq!(load(&format!("{strict}\n{expected}=us")), Ok(()));
+        let refusal = load(&strict).unwrap_err().message;
+        assert!(
+            refusal.contains(&format!("{strict} needs {expected}")),
+            "{refusal}"
+        );
+    }
 }
 
 #[tokio::test]
