@@ -2,6 +2,7 @@
 
 mod a_refused_start_changes_no_byte;
 mod check_predicts_a_takeover;
+mod cluster_tool_lists_api_versions;
 mod directories_of_newer_releases_go_back;
 mod migration;
 mod newer_api_versions_match_kafka;
