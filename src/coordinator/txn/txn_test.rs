@@ -304,6 +304,43 @@ fn a_producer_continues_after_a_timeout_in_its_last_epoch() {
 }
 
 #[test]
+fn a_producer_that_fences_another_in_its_last_epoch_gets_a_new_id() {
+    let (mut story, _) = story(2);
+    let zombie = story.skips_to_last_epoch();
+    story.adds(zombie, 0, ByLeader).unwrap();
+    assert_eq!(story.inits(None), Err(ConcurrentTransactions));
+    assert_eq!(story.marks().marker.producer, with_epoch(zombie, i16::MAX));
+    let new = story.inits(None).unwrap();
+    assert!(new.id != zombie.id && new.epoch == 0);
+    assert_eq!(story.ends(zombie, COMMIT), Err(ProducerFenced));
+    assert_eq!(story.ends(zombie, ABORT), Err(ProducerFenced));
+    assert_eq!(story.inits(Some(zombie)), Err(ProducerFenced));
+    story.adds(new, 0, ByLeader).unwrap();
+    story.reloads();
+}
+
+#[test]
+fn an_abort_of_kafka_4_3_in_the_last_epoch_completes_with_its_next_id() {
+    let (mut story, _) = story(2);
+    let old = story.skips_to_last_epoch();
+    story.adds(old, 0, ByLeader).unwrap();
+    let new = ProducerEpoch {
+        id: ProducerId(99),
+        epoch: 0,
+    };
+    let mut aborted = story.machine.ids["x"].fenced(2);
+    aborted.stored.next_producer_id = new.id;
+    aborted.stored.last_epoch = records::NO_EPOCH;
+    story.appends(vec![story.machine.record(&"x".into(), Some(aborted))]);
+    story.reloads();
+    story.sleeps(secs(1));
+    assert_eq!(story.marks().marker.producer, with_epoch(old, i16::MAX));
+    assert_eq!(story.ends(old, ABORT), Ok(new));
+    story.adds(new, 0, ByLeader).unwrap();
+    story.reloads();
+}
+
+#[test]
 fn a_prepared_transaction_is_described_with_the_partitions_that_lack_a_marker() {
     let (mut story, ann) = story(2);
     story.adds(ann, 0, ByLeader).unwrap();
