@@ -163,8 +163,12 @@ fn check_release(versions: &ApiVersionsResponse, place: &str, report: &mut Repor
     let newest = supported.map_or(0, |it| it.max_version);
     if newest < KAFKA_4 {
         let problem = "the node runs a release before Apache Kafka 4.0";
-        let remedy = "Upgrade the cluster to Apache Kafka 4 first.";
+        let remedy = "Upgrade the cluster to Apache Kafka 4.1 or later first.";
         report.add(Severity::Blocker, place, problem, remedy);
+    } else if newest < MetadataVersion::DEFAULT.0 {
+        let problem = "the node runs Apache Kafka 4.0, from which no move is tested";
+        let remedy = "Upgrade the cluster to Apache Kafka 4.1 or later first.";
+        report.add(Severity::Warning, place, problem, remedy);
     } else if newest > MetadataVersion::NEWEST.0 {
         let known = MetadataVersion::NEWEST.name().unwrap_or_default();
         report.add(
@@ -472,7 +476,8 @@ mod tests {
         for (finalized, supported, code, expected) in [
             (None, 0, 1, "ZooKeeper"),
             (Some(21), 21, 1, "before Apache Kafka 4.0"),
-            (Some(21), 25, 0, "warnings: 0."),
+            (Some(21), 25, 0, "runs Apache Kafka 4.0"),
+            (Some(21), 27, 0, "warnings: 0."),
             (Some(newest), newest, 0, "warnings: 0."),
             (Some(newest), newest + 1, 0, "Upgrade no feature"),
             (Some(newest + 1), newest + 1, 1, "newer release of Barnabas"),
