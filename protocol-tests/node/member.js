@@ -23,13 +23,16 @@ async function main() {
   });
   const consumer = kafka.consumer({
     groupId,
-    sessionTimeout: 6000,
-    rebalanceTimeout: 20000,
+    // KafkaJS sends heartbeats only between batches, and announces no loss of its partitions. So a member that a busy
+    // machine holds up for a whole session would count as a second owner.
+    sessionTimeout: 30000,
+    rebalanceTimeout: 60000,
     heartbeatInterval: 500,
     maxWaitTimeInMs: 100,
   });
   // KafkaJS is eager: it gives up all it has when it joins again.
   let held = [];
+  let isStopping = false;
   const giveUp = () => {
     say("revoked", held.join(","));
     held = [];
@@ -37,6 +40,7 @@ async function main() {
   consumer.on(consumer.events.REBALANCING, giveUp);
   consumer.on(consumer.events.CRASH, giveUp);
   consumer.on(consumer.events.GROUP_JOIN, ({ payload }) => {
+    if (isStopping) return;
     giveUp();
     held = payload.memberAssignment[topic] || [];
     say("assigned", held.join(","));
@@ -61,6 +65,8 @@ async function main() {
   });
   const input = readline.createInterface({ input: process.stdin });
   await Promise.race([once(input, "line"), once(input, "close")]);
+  // A rebalance may still end, but the member reads nothing after it.
+  isStopping = true;
   giveUp();
   await consumer.disconnect();
   say("note", "closed");
