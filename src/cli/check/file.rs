@@ -19,15 +19,30 @@ use crate::metadata::version::MetadataVersion;
 use crate::os::disk::Disk;
 use crate::server::rehearsal::{Rehearsal, Step};
 
+/// The file of every node has at least one of these options.
+const OPTIONS_OF_A_NODE: [&str; 5] = [
+    "process.roles",
+    "node.id",
+    "listeners",
+    "log.dirs",
+    "log.dir",
+];
+
 pub(super) fn check(start: &StartArgs, report: &mut Report) {
     let file = start.config.clone().unwrap_or_default();
     let file = file.display().to_string();
+    let is_of_a_node = |it: &Setting| OPTIONS_OF_A_NODE.contains(&it.name.as_str());
+    let remedy = "Name the server.properties of a node, as a user who may read it.";
     let ((), warnings) = collect_warnings(|| match settings::collect_settings(start) {
-        Ok(settings) => check_settings(start, &file, settings, report),
-        Err(why) => {
-            let remedy = "Name the server.properties of a node, as a user who may read it.";
-            report.add(Severity::Unchecked, &file, why, remedy);
+        Ok(settings) if settings.iter().any(is_of_a_node) => {
+            check_settings(start, &file, settings, report);
         }
+        Ok(_) => {
+            let names = OPTIONS_OF_A_NODE.join(", ");
+            let problem = format!("the file describes no node: it sets none of {names}");
+            report.add(Severity::Unchecked, &file, problem, remedy);
+        }
+        Err(why) => report.add(Severity::Unchecked, &file, why, remedy),
     });
     for warning in warnings {
         let remedy = "A start would log this warning. Correct its cause, or accept it.";

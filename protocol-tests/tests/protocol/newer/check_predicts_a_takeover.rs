@@ -375,6 +375,7 @@ fn wrong_arguments_give_no_verdict() {
         (&[][..], "Usage"),
         (&["a", "--config", "b"], "cannot be used with"),
         (&["--config", "/no/such"], "UNCHECKED: /no/such"),
+        (&["--config", utf8(&client)], "the file describes no node"),
         (&["--bootstrap-server", "no-port"], "is not host:port"),
         (
             &[
