@@ -7,12 +7,13 @@ use std::path::Path;
 use super::metadata;
 use super::options::{self, CORRECT, NodeOptions};
 use super::report::{Report, Severity};
+use crate::base::NodeId;
 use crate::cli::logging::collect_warnings;
 use crate::cli::settings::{self, StartArgs};
 use crate::config::alter::without_placeholders;
 use crate::config::origin::{self, Setting};
 use crate::config::{BrokerConfig, OptionValues, properties};
-use crate::log::layout::META_PROPERTIES;
+use crate::log::layout::{META_PROPERTIES, MetaProperties};
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::metadata::version::MetadataVersion;
@@ -84,7 +85,8 @@ fn check_settings(start: &StartArgs, file: &str, mut settings: Vec<Setting>, rep
             Step::Sasl if !has_sasl_passed => continue,
             Step::Authorizer | Step::DeclaredResources => CORRECT,
             Step::Directories => {
-                "Follow the message. Until then, Apache Kafka can go on with these directories."
+                "Compare the file with the one that the node runs with, and delete no data. Apache \
+                 Kafka can go on with these directories."
             }
             Step::Tls | Step::Sasl => {
                 "Correct the options or files that the message names. The check needs the user and \
@@ -163,10 +165,34 @@ fn check_directories(config: &BrokerConfig, rehearsal: &Rehearsal, report: &mut 
         report.add_subject(format!("the metadata in {metadata_dir}"));
         let levels: Vec<_> = image.features.enabled_levels().collect();
         metadata::check_levels(&levels, &metadata_dir, report);
+        if levels.is_empty() {
+            let problem = "the directory has no metadata, so no levels or topics were checked";
+            let remedy = "If the node has ever run, compare log.dirs and metadata.log.dir with the \
+                          file that it runs with.";
+            report.add(Severity::Warning, &metadata_dir, problem, remedy);
+        }
+        check_registered_directories(image, config, report);
         check_stored_options(image, config, report);
         if !config.authorizer_class_name.trim().is_empty() {
             check_stored_acls(image, report);
         }
+    }
+}
+
+/// The replicas in a directory that the file has lost would be offline, or start empty.
+fn check_registered_directories(image: &MetadataImage, config: &BrokerConfig, report: &mut Report) {
+    let Some(broker) = image.brokers.registration(NodeId(config.node_id)) else {
+        return;
+    };
+    let id_of = |dir: &String| MetaProperties::read(Disk, dir.as_ref()).ok()??.directory_id;
+    let found = Vec::from_iter(config.data_dirs().iter().filter_map(id_of));
+    for id in broker.directories.iter().filter(|id| !found.contains(id)) {
+        report.add(
+            Severity::Warning,
+            &format!("directory.id={id}"),
+            "the broker has last run with a log directory that is not in log.dirs",
+            "Add the directory to log.dirs and mount it, unless it has no replicas.",
+        );
     }
 }
 

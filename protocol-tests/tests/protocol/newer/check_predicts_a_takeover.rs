@@ -279,6 +279,20 @@ fn a_file_is_checked_without_its_directories_which_are_not_created() {
 }
 
 #[test]
+fn a_file_that_lacks_a_directory_of_its_node_gets_a_warning() {
+    skip_unless_barnabas!();
+    let mut node = Broker::prepare(&[]);
+    let [first, second] = ["a", "b"].map(|name| node.directory().join(name));
+    node.set_option("log.dirs", &format!("{},{}", utf8(&first), utf8(&second)));
+    node.restart();
+    check_file(&node).expect(0, &["warnings: 0."]);
+    for (only, text) in [(first, "is not in log.dirs"), (second, "has no metadata")] {
+        node.set_option("log.dirs", utf8(&only));
+        check_file(&node).expect(0, &[text, "warnings: 1."]);
+    }
+}
+
+#[test]
 fn tiered_topics_and_dynamic_options_are_found_with_requests_that_only_describe() {
     skip_unless_barnabas!();
     let mut node = Broker::prepare(&[("remote.log.storage.system.enable", "true")]);
