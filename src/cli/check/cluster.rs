@@ -33,6 +33,10 @@ const RESOURCES_PER_REQUEST: usize = 1000;
 /// The first level that only Kafka 4 supports (4.0-IV0).
 const KAFKA_4: i16 = 22;
 
+const CHECK_AGAIN: &str = "Check again when all nodes run and can be reached. With TLS, SASL or \
+    ACLs, --command-config needs a user with DescribeConfigs on the cluster and on all topics and \
+    groups.";
+
 /// Checks the nodes of one kind. `client` is the file with the properties of the client.
 pub(super) async fn check(
     kind: EndpointType,
@@ -42,7 +46,7 @@ pub(super) async fn check(
 ) {
     let mut cluster = match connect(kind, addresses, client).await {
         Ok(cluster) => cluster,
-        Err(why) => return report_unread(addresses, why, report),
+        Err((why, remedy)) => return report.add(Severity::Unchecked, addresses, why, remedy),
     };
     let role = match kind {
         EndpointType::Broker => "broker",
@@ -100,29 +104,51 @@ pub(super) fn note_other_role(has_brokers: bool, report: &mut Report) {
     report.add(Severity::Note, "the running nodes", problem, remedy);
 }
 
+/// Fails with the problem and its remedy.
 async fn connect(
     kind: EndpointType,
     addresses: &str,
     client: Option<&str>,
-) -> Result<Cluster, String> {
+) -> Result<Cluster, (String, &'static str)> {
     let access = Access {
         bootstrap_servers: addresses,
         command_config: client,
         client_id: "barnabas-check",
         timeout: REQUEST_TIMEOUT,
     };
-    let mut options = access.options()?;
+    let mut options = access.options().map_err(|why| (why, CORRECT))?;
     // A wrong address is the usual cause of a failure, and does not deserve a minute of retries.
     options.api_timeout = options.api_timeout.min(options.request_timeout);
     let connected = Cluster::connect_to(kind, options).await;
-    connected.map_err(|error| error.to_string())
+    connected.map_err(|error| (error.to_string(), remedy_for_connection(&error)))
+}
+
+fn remedy_for_connection(error: &ClientError) -> &'static str {
+    match error {
+        ClientError::UnsupportedApi { .. }
+        | ClientError::Refused {
+            code: ErrorCode::MismatchedEndpointType,
+            ..
+        } => "Name brokers with --bootstrap-server, and controllers with --bootstrap-controller.",
+        ClientError::LoginFailed { .. } | ClientError::TlsFailed { .. } => {
+            "Correct the login or the certificates in the file of --command-config."
+        }
+        ClientError::InvalidAddress { .. }
+        | ClientError::UnknownHost { .. }
+        | ClientError::NotConnected { .. } => "Correct the address, or start the node.",
+        ClientError::Disconnected { .. }
+        | ClientError::TimedOut { .. }
+        | ClientError::Malformed { .. } => {
+            "If the listener has TLS or SASL, name the properties of a client with --command-config."
+        }
+        ClientError::Refused { .. }
+        | ClientError::UnknownBroker { .. }
+        | ClientError::NoController => CHECK_AGAIN,
+    }
 }
 
 fn report_unread(place: &str, why: impl ToString, report: &mut Report) {
-    let remedy = "Check again when all nodes run and can be reached. With TLS, SASL or ACLs, \
-                  --command-config needs a user with DescribeConfigs on the cluster and on all \
-                  topics and groups.";
-    report.add(Severity::Unchecked, place, why.to_string(), remedy);
+    report.add(Severity::Unchecked, place, why.to_string(), CHECK_AGAIN);
 }
 
 async fn check_node(

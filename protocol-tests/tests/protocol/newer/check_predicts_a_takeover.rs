@@ -374,6 +374,9 @@ fn every_node_is_checked_and_a_missing_one_is_named() {
         "warnings: 2.",
     ];
     check(&both).expect(0, &expected);
+    for swapped in [[both[0], both[3]], [both[2], both[1]]] {
+        check(&swapped).expect(2, &["To do: Name brokers with --bootstrap-server"]);
+    }
     cluster.stop(3);
     check(&both).expect(2, &["UNCHECKED", "Where: broker 3\n"]);
 }
