@@ -41,7 +41,7 @@ pub(crate) fn consequence_of_ignoring(option: &str) -> Option<&'static str> {
 const CONSEQUENCES: &[(&[&str], &str)] = &[
     (
         &["zookeeper."],
-        "ZooKeeper is not used: without controller.quorum.voters this node forms a cluster of its \
+        "ZooKeeper is not used: a node whose options name no controllers forms a cluster of its \
          own, whatever other brokers name the same ZooKeeper",
     ),
     (

@@ -39,7 +39,7 @@ pub(super) fn log_refused_member(ctx: &RequestContext) {
     match is_configured(ctx) {
         true => warn!(
             "a member of a streams group is refused while {STREAMS_VERSION} is 0; to change that, \
-             run `barnabas features upgrade --feature {STREAMS_VERSION}=1`"
+             run `barnabas features --bootstrap-server HOST:PORT upgrade --feature {STREAMS_VERSION}=1`"
         ),
         false => warn!(
             "a member of a streams group is refused, because group.coordinator.rebalance.protocols \
@@ -84,7 +84,8 @@ async fn raise(ctx: &RequestContext, timeout: Duration) -> Option<()> {
     }
     warn!(
         "raised {STREAMS_VERSION} to 1 for a streams group; before a return to Kafka 4.1 or an \
-         earlier release of Barnabas, run `barnabas features downgrade --feature {STREAMS_VERSION}=0`"
+         earlier release of Barnabas, stop the applications, delete all streams groups, and run \
+         `barnabas features --bootstrap-server HOST:PORT downgrade --feature {STREAMS_VERSION}=0`"
     );
     let applied = metadata.wait_for(|it| has_level(&it.image));
     applied.await.ok().map(drop)

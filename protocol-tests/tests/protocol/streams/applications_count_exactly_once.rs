@@ -97,7 +97,7 @@ fn three_instances_count_exactly_once_under_kills() {
     }
     // A cluster does not raise the level by itself.
     newer::check_version(&mut Connection::open(cluster.node(1)), HEARTBEAT_KEY, 1);
-    let hint = "barnabas features upgrade --feature streams.version=1";
+    let hint = "HOST:PORT upgrade --feature streams.version=1";
     cluster.node(1).wait_for_log(hint);
     let upgrade = format!("--bootstrap-server {bootstrap} upgrade --feature streams.version=1");
     run_tool("features", &upgrade, "");
