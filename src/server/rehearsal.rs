@@ -74,7 +74,10 @@ impl Rehearsal {
     }
 
     fn read_metadata(&mut self, plan: &StartPlan) {
-        let copy = MetadataCopy::read(Disk, &plan.metadata_dir);
+        let read = || MetadataCopy::read(Disk, &plan.metadata_dir);
+        // A running node may have been writing a batch, or deleting a segment.
+        let intact = read().ok().filter(|copy| copy.damage.is_empty());
+        let copy = intact.map_or_else(read, Ok);
         let Some(mut copy) = self.note(Step::Directories, copy) else {
             return;
         };

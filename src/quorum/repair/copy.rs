@@ -144,6 +144,8 @@ impl CopyReader {
             }
             let path = dir.join(file_name(offset, "log"));
             let file = disk.open(&path, OpenMode::Read).context("open", &path)?;
+            // The length is taken first, since a running node may append meanwhile.
+            let length = file.len().context("read", &path)?;
             let mut new = Vec::new();
             let first = ExpectedBatch { offset, epoch: 0 };
             let valid = scan::for_each_valid_batch(&file, first, |batch| {
@@ -152,7 +154,7 @@ impl CopyReader {
             let valid = valid.context("read", &path)?;
             let new: Vec<&[u8]> = new.iter().map(Vec::as_slice).collect();
             self.loader.replay_batches(&new)?;
-            if valid < file.len().context("read", &path)? {
+            if valid < length {
                 let path = path.display();
                 self.damage
                     .push(format!("{path} has no valid batch at byte {valid}"));

@@ -279,6 +279,24 @@ fn a_file_is_checked_without_its_directories_which_are_not_created() {
 }
 
 #[test]
+fn a_metadata_log_that_grows_during_the_check_is_not_damaged() {
+    skip_unless_barnabas!();
+    let node = Broker::start_with(&[]);
+    let (mut client, file) = (Connection::open(&node), node.write_properties());
+    let checks = std::thread::spawn(move || {
+        for _ in 0..10 {
+            check(&["--config", utf8(&file)]).expect(0, &["unchecked: 0"]);
+        }
+    });
+    for value in (1000..).take_while(|_| !checks.is_finished()) {
+        let value = value.to_string();
+        let code = alter_option(&mut client, (BROKER, ""), "max.connections", Some(&value));
+        assert_eq!(code, 0);
+    }
+    checks.join().unwrap();
+}
+
+#[test]
 fn a_file_that_lacks_a_directory_of_its_node_gets_a_warning() {
     skip_unless_barnabas!();
     let mut node = Broker::prepare(&[]);
