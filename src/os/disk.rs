@@ -242,6 +242,12 @@ impl Disk {
         path.exists()
     }
 
+    /// Whether the user of this process may create files in a directory. Nothing is written.
+    pub(crate) fn may_write_to(self, dir: &Path) -> bool {
+        use nix::unistd::{AccessFlags, access};
+        access(dir, AccessFlags::W_OK | AccessFlags::X_OK).is_ok()
+    }
+
     /// The length of a file in bytes; `None` if the file does not exist.
     pub(crate) fn file_len(self, path: &Path) -> io::Result<Option<u64>> {
         match fs::metadata(path) {

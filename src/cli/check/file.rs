@@ -144,7 +144,13 @@ fn check_directories(config: &BrokerConfig, rehearsal: &Rehearsal, report: &mut 
                 format_args!("{META_PROPERTIES} cannot be read: {why}"),
                 "Run the check as the user of the node.",
             ),
-            Ok(Some(_)) => {}
+            Ok(Some(_)) if Disk.may_write_to(dir.as_ref()) => {}
+            Ok(Some(_)) => report.add(
+                Severity::Unchecked,
+                dir,
+                "the user of this check cannot write to the directory",
+                "Run the check as the user of the node. If you did, restore the owner of the files.",
+            ),
             Ok(None) => report.add(
                 match rehearsal.cannot_format {
                     true => Severity::Unchecked,
