@@ -190,7 +190,7 @@ impl ReplicaManager {
                 error!(partition = %topic_partition, "the log of a replica is still missing, it waits for another leader or an unclean election");
             } else if is_news {
                 // An empty log in another directory would hide acknowledged records.
-                error!(partition = %topic_partition, directory = ?assigned_dir, "the log directory of the partition is offline");
+                error!(partition = %topic_partition, directory = assigned_dir.map(tracing::field::display), "the log directory of the partition is offline");
             }
             return None;
         }
