@@ -56,7 +56,7 @@ impl TestResult {
     fn excerpt(&self) -> String {
         let lines: Vec<_> = self.output.lines().collect();
         let panic = lines.iter().position(|line| line.contains("panicked at"));
-        let first = panic.unwrap_or(lines.len().saturating_sub(EXCERPT_LINES));
+        let first = panic.unwrap_or_else(|| lines.len().saturating_sub(EXCERPT_LINES));
         let shown = lines[first..].iter().take(EXCERPT_LINES);
         shown
             .map(|line| format!("{INDENT}{line:.EXCERPT_WIDTH$}\n"))
