@@ -63,6 +63,22 @@ fn a_member_that_has_missed_a_promotion_closes_its_copy_before_its_process_gets_
 }
 
 #[test]
+fn only_the_previous_epoch_without_a_lost_task_is_forgiven() {
+    let mut group = group_in_handover(&[]);
+    group.beats(heartbeat("a", 2));
+    assert_eq!(group.beats(owning("a", 2, &[0, 1], &[])), "3");
+    for request in [
+        owning("a", 2, &[0, 1, 2], &[]),
+        heartbeat("a", 2),
+        owning("a", 1, &[0, 1], &[]),
+        owning("a", 4, &[0, 1], &[]),
+    ] {
+        assert_eq!(group.beats(request), "FENCED_MEMBER_EPOCH");
+    }
+    assert_eq!(group.beats(owning("a", 2, &[0, 1], &[])), "3");
+}
+
+#[test]
 fn a_member_that_has_missed_a_response_gets_its_tasks_again() {
     let mut group = group_in_handover(&[]);
     group.beats(heartbeat("a", 2));
