@@ -448,12 +448,18 @@ fn warn_of_defaults(config: &BrokerConfig) {
 
 /// Whether a directory contains one whose name ends in the number of a partition.
 fn has_logs(dir: &Path) -> bool {
+    has_partitions(dir) || Disk.exists(&dir.join(METADATA_LOG_DIR))
+}
+
+/// Whether a directory has the log of a topic; the metadata log does not count.
+pub(super) fn has_partitions(dir: &Path) -> bool {
     let is_log = |name: &str| {
         name.rsplit_once('-')
             .is_some_and(|(_, it)| it.parse::<u32>().is_ok())
     };
     let entries = Disk.list(dir).unwrap_or_default();
-    entries.iter().any(|entry| is_log(&entry.name))
+    let mut names = entries.iter().map(|entry| entry.name.as_str());
+    names.any(|name| name != METADATA_LOG_DIR && is_log(name))
 }
 
 fn absolute(path: &str) -> PathBuf {

@@ -81,7 +81,13 @@ impl Rehearsal {
         let Some(mut copy) = self.note(Step::Directories, copy) else {
             return;
         };
-        if copy.image.features.enabled_levels().next().is_none() {
+        // `format` may have written its records into every directory. Beside partitions they are no
+        // sign of a new node, and would hide that the metadata log is missing.
+        let has_run = plan
+            .log_dirs
+            .iter()
+            .any(|dir| preflight::has_partitions(dir));
+        if !has_run && copy.image.features.enabled_levels().next().is_none() {
             for record in plan.bootstrap_records.iter().flatten() {
                 // Levels and users contradict nothing in an empty image.
                 let _ = copy.image.replay(record);
@@ -126,4 +132,34 @@ fn is_about_formatting(fault: &preflight::Fault) -> bool {
             | Fault::FormattingDisabled(_)
             | Fault::Membership(membership::Fault::NotFormattedAsVoter(None))
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::bootstrap::feature_records;
+    use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
+    use crate::os::disk::TempDir;
+    use crate::quorum::{PARTITION_DIR, write_bootstrap_records};
+
+    #[test]
+    fn the_records_of_format_do_not_stand_in_for_the_metadata_of_partitions() {
+        let (scratch, version) = (TempDir::new(), MetadataVersion::DEFAULT);
+        let dir = scratch.path();
+        let identity = b"version=1\nnode.id=1\ncluster.id=AAAAAAAAAAAAAAAAAAAAAg\n";
+        Disk.write_atomically(&dir.join(META_PROPERTIES), identity)
+            .unwrap();
+        let records = feature_records(&[(METADATA_VERSION, version.0)]);
+        write_bootstrap_records(Disk, dir, version, &records).unwrap();
+        let pairs = [("log.dirs".to_owned(), dir.display().to_string())];
+        let (config, _) = BrokerConfig::from_properties(&pairs).unwrap();
+        for (log, has_levels) in [(PARTITION_DIR, true), ("orders-0", false)] {
+            Disk.create_dir_all(&dir.join(log)).unwrap();
+            let mut rehearsal = Rehearsal::default();
+            rehearsal.read_directories(&config);
+            assert!(rehearsal.refusals.is_empty(), "{:?}", rehearsal.refusals);
+            let image = rehearsal.metadata.unwrap();
+            assert_eq!(image.features.enabled_levels().next().is_some(), has_levels);
+        }
+    }
 }
