@@ -24,6 +24,7 @@ const NO_CONTROLLER: &str = "this node has no active controller: a majority of t
     or unreachable, so no leader is elected and no metadata changes";
 const OFFLINE: &str = "partitions are offline: they have no leader";
 const BELOW_MINIMUM: &str = "partitions are below min.insync.replicas: writes with acks=all fail";
+const REASSIGNING: &str = "partitions are being reassigned";
 const LEADER_CHANGED: &str = "the leader of a partition has changed";
 
 /// The log compares the metadata every 50 ms, and has no line for a change of a topic that is new to it.
@@ -95,8 +96,10 @@ fn the_failure_and_the_return_of_a_broker_are_explained() {
     );
     expect_line(
         broker,
-        json!({"message": "partitions are being reassigned", "replicas_left": 1, "records_left": 3}),
+        json!({"message": REASSIGNING, "replicas_left": 1, "records_left": 3}),
     );
+    // Each node has its own timer, and logs the end of a state only after it has logged the state.
+    expect_line(controller, json!({"message": REASSIGNING}));
     assert_eq!(find_all(broker, &json!({"partition": "single-0"})).len(), 0);
 
     cluster.restart(2);
