@@ -238,7 +238,8 @@ impl Connection {
     /// Produces one batch to partition 0 and returns the offset of its first record.
     #[track_caller]
     pub fn produce(&mut self, topic: &str, acks: i16, values: &[&[u8]]) -> i64 {
-        let response = self.call(9, &produce(topic, acks, values));
+        let request = produce(topic, acks, values).with_timeout_ms(FOR_EVER_MS);
+        let response = self.call(9, &request);
         let partition = &response.responses[0].partition_responses[0];
         assert_eq!(
             partition.error_code, 0,
