@@ -14,6 +14,7 @@ use crate::os::random::TestRng;
 use crate::protocol::records::batch::Batch;
 
 use super::quorum_test::option_record;
+use super::repair::copy::MetadataCopy;
 use super::rpc::wire::{AppendBatchesRequest, EntryPosition};
 use super::settings::Settings;
 use super::storage::control;
@@ -239,6 +240,8 @@ fn a_fetched_snapshot_replaces_a_longer_log_of_an_earlier_epoch() {
     // Apache Kafka was killed after it had stored the snapshot, and before it deleted its log.
     of_leader.write(dir.path(), 0, 3);
     own.write(dir.path(), 0, 0);
+    let copy = MetadataCopy::read(Disk, dir.path()).unwrap();
+    assert_eq!(copy.end, of_leader.end_of(3));
     let settings = Settings::single_voter(NodeId(1), DirectoryId(Uuid::ONE), dir.path().to_owned());
     let log = open::open(&settings, Disk).unwrap().log;
     assert_eq!((log.end_offset(), log.last_epoch()), (3, 5));

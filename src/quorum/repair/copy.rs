@@ -166,6 +166,10 @@ impl CopyReader {
     /// Records a batch, and adds it to `new` if it follows the offset `applied`.
     fn add(&mut self, batch: &Batch<'_>, applied: i64, new: &mut Vec<Vec<u8>>) {
         let (header, end) = (&batch.header, batch.header.next_offset());
+        // A fetched snapshot has replaced this batch, and the node was killed before the deletion.
+        if end >= applied && header.partition_leader_epoch < self.loader.position().id.epoch {
+            return;
+        }
         self.batches
             .insert(end, (header.partition_leader_epoch, header.crc));
         if end > applied {
