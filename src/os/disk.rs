@@ -242,10 +242,10 @@ impl Disk {
         path.exists()
     }
 
-    /// Whether the user of this process may create files in a directory. Nothing is written.
-    pub(crate) fn may_write_to(self, dir: &Path) -> bool {
+    /// Whether a file or directory exists that the user of this process may not change.
+    pub(crate) fn is_write_protected(self, path: &Path) -> bool {
         use nix::unistd::{AccessFlags, access};
-        access(dir, AccessFlags::W_OK | AccessFlags::X_OK).is_ok()
+        access(path, AccessFlags::W_OK).is_err_and(|why| why != nix::errno::Errno::ENOENT)
     }
 
     /// The length of a file in bytes; `None` if the file does not exist.

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::access::first_protected_path;
 use super::metadata;
 use super::options::{self, CORRECT, NodeOptions};
 use super::report::{Report, Severity};
@@ -130,6 +131,17 @@ fn resolve_placeholders(
     false
 }
 
+fn check_access(dir: &str, report: &mut Report) {
+    if let Some(path) = first_protected_path(dir.as_ref()) {
+        report.add(
+            Severity::Unchecked,
+            dir,
+            format_args!("the user of this check cannot write to {}", path.display()),
+            "Run the check as the user of the node. If you did, restore the owner of the files.",
+        );
+    }
+}
+
 fn check_directories(config: &BrokerConfig, rehearsal: &Rehearsal, report: &mut Report) {
     let metadata_dir = config.metadata_dir().unwrap_or_default();
     let mut dirs = config.data_dirs();
@@ -144,13 +156,7 @@ fn check_directories(config: &BrokerConfig, rehearsal: &Rehearsal, report: &mut 
                 format_args!("{META_PROPERTIES} cannot be read: {why}"),
                 "Run the check as the user of the node.",
             ),
-            Ok(Some(_)) if Disk.may_write_to(dir.as_ref()) => {}
-            Ok(Some(_)) => report.add(
-                Severity::Unchecked,
-                dir,
-                "the user of this check cannot write to the directory",
-                "Run the check as the user of the node. If you did, restore the owner of the files.",
-            ),
+            Ok(Some(_)) => check_access(dir, report),
             Ok(None) => report.add(
                 match rehearsal.cannot_format {
                     true => Severity::Unchecked,

@@ -4,12 +4,14 @@
 //! folder adds what an operator can do about each.
 //!
 //! - `file`: checks a `server.properties`, with the files and directories that it names
+//! - `access`: finds the files that the user cannot write
 //! - `cluster`: checks the running brokers or controllers
 //! - `options`: judges the options of one node
 //! - `metadata`: judges feature levels, ACLs, and the options of topics and groups
 //! - `advice`: what to do about an option
 //! - `report`: the findings, their text and the exit code
 
+mod access;
 mod advice;
 mod cluster;
 mod file;

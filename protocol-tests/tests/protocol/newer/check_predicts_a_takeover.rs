@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::SystemTime;
@@ -45,7 +46,10 @@ impl Verdict {
 }
 
 fn check(arguments: &[&str]) -> Verdict {
-    let mut command = Command::new(binary());
+    check_with(Command::new(binary()), arguments)
+}
+
+fn check_with(mut command: Command, arguments: &[&str]) -> Verdict {
     without_kafka_variables(&mut command).arg("check");
     let output = run("barnabas check", command.args(arguments), b"", LIMIT);
     Verdict {
@@ -308,6 +312,37 @@ fn a_file_that_lacks_a_directory_of_its_node_gets_a_warning() {
         node.set_option("log.dirs", utf8(&only));
         check_file(&node).expect(0, &[text, "warnings: 1."]);
     }
+}
+
+#[test]
+fn each_file_that_a_start_could_not_write_is_named() {
+    skip_unless_barnabas!();
+    let mut node = Broker::start_with(&[]);
+    let mut client = Connection::open(&node);
+    client.create_topic_with_leaders("t", 1);
+    client.produce("t", 1, &[b"value"]);
+    // A stop would remove the lock file.
+    node.kill();
+    let check_as_user = || {
+        let mut command = Command::new("setpriv");
+        // Root ignores the permissions of files only while it has this capability.
+        if fs::metadata("/proc/self").unwrap().uid() == 0 {
+            command.args(["--bounding-set=-dac_override", "--inh-caps=-dac_override"]);
+        }
+        command.arg(binary());
+        check_with(command, &["--config", utf8(&node.write_properties())])
+    };
+    let dir = node.log_dir();
+    let segment = "t-0/00000000000000000000.log";
+    let inside = [".lock", "t-0", segment, "__cluster_metadata-0"].map(|name| dir.join(name));
+    for path in inside.iter().chain([&dir]) {
+        let before = fs::metadata(path).unwrap().permissions();
+        fs::set_permissions(path, fs::Permissions::from_mode(0o555)).unwrap();
+        let verdict = check_as_user();
+        fs::set_permissions(path, before).unwrap();
+        verdict.expect(2, &[&format!("cannot write to {}\n", path.display())]);
+    }
+    check_as_user().expect(0, &["unchecked: 0"]);
 }
 
 #[test]
