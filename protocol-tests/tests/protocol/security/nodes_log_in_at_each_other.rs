@@ -22,8 +22,8 @@ const AUTHORIZER: (&str, &str) = (
     "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 );
 
-/// Sessions that end several times during a test, but outlast a stall between two requests.
-const SESSION: Duration = Duration::from_secs(3);
+/// Sessions that end during a test. A node renews one after 85 %, and the rest must outlast a stall.
+const SESSION: Duration = Duration::from_secs(6);
 
 /// Nodes with the super user `node`, which use SCRAM between brokers and this mechanism for
 /// controllers. Clients need no login, and may do what no ACL restricts.
