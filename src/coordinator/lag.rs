@@ -64,7 +64,7 @@ impl LagLookup {
         partitions: Vec<TopicPartition>,
     ) -> FastMap<TopicPartition, i64> {
         let questions = partitions.into_iter().map(|it| (it, Vec::new()));
-        let (local, remote) = self.by_leader(questions.collect());
+        let (local, remote) = self.by_leader(questions);
         let responses = self.ask_leaders(&remote).await;
         let remote = responses.into_iter().map(|(name, it)| (name, it.offset));
         let local = local
@@ -105,7 +105,10 @@ impl LagLookup {
     }
 
     /// Separates the partitions that this broker leads from those of each other leader.
-    fn by_leader(&self, questions: Questions) -> (LocalQuestions, BTreeMap<NodeId, Questions>) {
+    fn by_leader(
+        &self,
+        questions: impl IntoIterator<Item = (TopicPartition, Vec<i64>)>,
+    ) -> (LocalQuestions, BTreeMap<NodeId, Questions>) {
         let image = (self.leaders.image)();
         let (mut local, mut remote) = (Vec::new(), BTreeMap::<_, Questions>::new());
         for (name, offsets) in questions {

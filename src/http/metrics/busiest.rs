@@ -1,5 +1,6 @@
 //! Chooses the topics, partitions, groups and clients that get series when there are more than the cap.
 
+use std::cmp::Reverse;
 use std::hash::Hash;
 use std::time::{Duration, Instant};
 
@@ -67,17 +68,10 @@ impl<K: Hash + Ord> Ranking<K> {
             let known = before.scores.get(&it.key).copied().unwrap_or_default();
             (at, known.after(decay, it.traffic), it)
         });
-        let mut scored: Vec<_> = scored.collect();
-        scored.sort_unstable_by(|(_, a_score, a), (_, b_score, b)| {
-            let by_score = b_score.rank().total_cmp(&a_score.rank());
-            by_score
-                .then(b.precedence.cmp(&a.precedence))
-                .then_with(|| a.key.cmp(&b.key))
-        });
-        let mut is_listed = vec![false; items.len()];
-        let troubled = scored.iter().filter(|(_, _, it)| it.is_troubled);
-        let mut places = cap;
-        for (at, _, _) in troubled.take(cap / 2).chain(&scored) {
+        let scored: Vec<_> = scored.collect();
+        let troubled = best(scored.iter().filter(|(_, _, it)| it.is_troubled), cap / 2);
+        let (mut is_listed, mut places) = (vec![false; items.len()], cap);
+        for (at, _, _) in troubled.into_iter().chain(best(scored.iter(), cap)) {
             if places > 0 && !std::mem::replace(&mut is_listed[*at], true) {
                 places -= 1;
             }
@@ -90,6 +84,23 @@ impl<K: Hash + Ord> Ranking<K> {
         let listed = items.into_iter().zip(is_listed).filter(|(_, is)| *is);
         listed.map(|(item, _)| item).collect()
     }
+}
+
+/// A candidate with its position among the items.
+type Scored<K> = (usize, Score, Candidate<K>);
+
+/// The `count` candidates with the highest ranks, in that order. The others are not sorted.
+fn best<'a, K: Ord>(all: impl Iterator<Item = &'a Scored<K>>, count: usize) -> Vec<&'a Scored<K>> {
+    // Floats that are not negative have the order of their bits.
+    let ranked = all.map(|it| ((it.1.rank().to_bits(), it.2.precedence), it));
+    let key = |&(rank, it): &(_, &'a Scored<K>)| (Reverse(rank), &it.2.key);
+    let mut ranked = Vec::from_iter(ranked);
+    if count < ranked.len() {
+        ranked.select_nth_unstable_by_key(count, key);
+        ranked.truncate(count);
+    }
+    ranked.sort_unstable_by_key(key);
+    ranked.into_iter().map(|(_, it)| it).collect()
 }
 
 impl Score {
@@ -155,7 +166,7 @@ pub(super) fn largest<T, K: Ord>(items: Vec<T>, cap: usize, key: impl Fn(&T) -> 
         return items;
     }
     let mut items: Vec<_> = items.into_iter().enumerate().collect();
-    items.select_nth_unstable_by_key(cap, |(at, it)| (std::cmp::Reverse(key(it)), *at));
+    items.select_nth_unstable_by_key(cap, |(at, it)| (Reverse(key(it)), *at));
     items.truncate(cap);
     items.sort_unstable_by_key(|(at, _)| *at);
     items.into_iter().map(|(_, item)| item).collect()
