@@ -1,12 +1,13 @@
 //! What metrics cost: for a request, for a scrape, while the node is idle, and in memory.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteGroupsRequest, DeleteTopicsRequest};
 use protocol_tests::bench::measure::count_system_calls;
-use protocol_tests::callgrind::cost_of_produce;
+use protocol_tests::callgrind::{ExecutionCounts, cost_of_produce, count_warm_run};
 use protocol_tests::metrics::{MetricsEndpoint, commit};
-use protocol_tests::wait::pause;
+use protocol_tests::wait::{pause, wait_until};
 use protocol_tests::wire::{self, Connection, group_id, topic_name};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
@@ -22,10 +23,21 @@ fn metrics_add_few_instructions_to_a_produce() {
     assert!(with.allocations < without.allocations + 0.5);
 }
 
-#[test]
-fn a_scrape_of_ten_thousand_partitions_takes_under_100_ms() {
-    skip_unless_barnabas!();
-    let (broker, endpoint) = MetricsEndpoint::start(&[]);
+/// Without heartbeats and checkpoints, nothing at all is due.
+const NO_BACKGROUND_WORK: &[(&str, &str)] = &[
+    ("broker.heartbeat.interval.ms", "1800000"),
+    ("broker.session.timeout.ms", HOUR),
+    ("log.initial.task.delay.ms", HOUR),
+    ("replica.high.watermark.checkpoint.interval.ms", HOUR),
+    ("log.flush.offset.checkpoint.interval.ms", HOUR),
+    ("log.flush.start.offset.checkpoint.interval.ms", HOUR),
+    ("log.cleaner.backoff.ms", HOUR),
+];
+const HOUR: &str = "3600000";
+
+/// Starts a node with 10,000 partitions, each of which has a committed offset.
+fn start_with_ten_thousand_partitions() -> (Broker, MetricsEndpoint) {
+    let (broker, endpoint) = MetricsEndpoint::start(NO_BACKGROUND_WORK);
     let mut client = Connection::open(&broker);
     for topic in (0..100).map(|number| format!("topic-{number}")) {
         client.create_topic(&topic, 100);
@@ -38,9 +50,44 @@ fn a_scrape_of_ten_thousand_partitions_takes_under_100_ms() {
         request.topics[0].partitions = all.collect();
         client.call(8, &request);
     }
+    (broker, endpoint)
+}
+
+/// The CPU time of the same scrape differs by a factor of two between machines; this count does not.
+#[test]
+fn a_scrape_of_ten_thousand_partitions_takes_few_instructions() {
+    skip_unless_barnabas!();
+    let (mut broker, endpoint) = start_with_ten_thousand_partitions();
+    broker.stop();
+    let attempts = Cell::new(0);
+    let is_complete = || {
+        attempts.set(attempts.get() + 1);
+        let scrape = endpoint.scrape();
+        let value = |series: &str| scrape.0.get(series).copied();
+        value(r#"barnabas_metrics_omitted{kind="group_partitions"}"#) == Some(9000.0)
+            && value("barnabas_consumergroup_unknown_lags") == Some(0.0)
+            && scrape.all("kafka_log_log_size").len() == 1000
+    };
+    // A scrape leaves out the groups of a coordinator that is loading or slow.
+    let scrape_completely = || {
+        attempts.set(0);
+        wait_until("a scrape is complete", is_complete);
+        Ok(())
+    };
+    let total = count_warm_run(&mut broker, scrape_completely).unwrap();
+    let cost = total.cost_beyond(ExecutionCounts::default(), attempts.get());
+    println!("a scrape: {cost:?}, the mean of {}", attempts.get());
+    assert!(cost.instructions < 270e6, "{cost:?}");
+}
+
+#[test]
+#[ignore = "a measurement for a quiet machine, see docs/metrics.md"]
+fn a_scrape_of_ten_thousand_partitions_takes_under_100_ms() {
+    skip_unless_barnabas!();
+    let (_broker, endpoint) = start_with_ten_thousand_partitions();
     let cpu_time = || endpoint.scrape().value("process_cpu_seconds_total");
     let readings: Vec<_> = (0..61).map(|_| cpu_time()).collect();
-    // The least CPU time excludes background work, and most of the effect of other load.
+    // The least CPU time excludes most of the effect of other load.
     let least = readings
         .windows(2)
         .map(|it| it[1] - it[0])
@@ -52,28 +99,12 @@ fn a_scrape_of_ten_thousand_partitions_takes_under_100_ms() {
         text.len()
     );
     assert!(least < 0.1, "{least} s");
-    let scrape = endpoint.scrape();
-    assert_eq!(scrape.all("kafka_log_log_size").len(), 1000);
-    assert_eq!(
-        scrape.value(r#"barnabas_metrics_omitted{kind="group_partitions"}"#),
-        9000.0
-    );
 }
 
 #[test]
 fn a_scrape_leaves_no_work_for_an_idle_node() {
     skip_unless_barnabas!();
-    // Without heartbeats and checkpoints, nothing at all is due.
-    let hour = "3600000";
-    let (broker, endpoint) = MetricsEndpoint::start(&[
-        ("broker.heartbeat.interval.ms", "1800000"),
-        ("broker.session.timeout.ms", hour),
-        ("log.initial.task.delay.ms", hour),
-        ("replica.high.watermark.checkpoint.interval.ms", hour),
-        ("log.flush.offset.checkpoint.interval.ms", hour),
-        ("log.flush.start.offset.checkpoint.interval.ms", hour),
-        ("log.cleaner.backoff.ms", hour),
-    ]);
+    let (broker, endpoint) = MetricsEndpoint::start(NO_BACKGROUND_WORK);
     let mut client = Connection::open(&broker);
     client.create_topic_with_leaders("t", 1);
     client.produce("t", 1, &[b"value"]);
