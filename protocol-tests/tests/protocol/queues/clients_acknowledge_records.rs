@@ -35,10 +35,9 @@ fn each_library_uses_all_that_it_supports() {
         );
         if consumers.library.has_version_2() {
             let mode = " share.acquire.mode=record_limit";
-            assert_eq!(
-                first_free_offset(&broker, &mut consumers, "limits", mode),
-                3
-            );
+            // A library may send its next fetch before the poll with the first records has returned.
+            let free = first_free_offset(&broker, &mut consumers, "limits", mode);
+            assert!([3, 6].contains(&free), "{:?}: {free}", consumers.library);
             locks_are_renewed(&mut client, &mut consumers);
         }
     }
