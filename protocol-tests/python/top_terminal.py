@@ -122,6 +122,9 @@ def a_closed_pipe_is_no_failure():
         assert (ended.returncode, ended.stderr) == (0, b""), ended
 
 
+# A signal that the tests ignore, as under nohup, would be ignored by their children too.
+for number in [signal.SIGHUP, signal.SIGINT]:
+    signal.signal(number, signal.SIG_DFL)
 keys_and_sizes_change_the_view()
 every_exit_restores_the_terminal_while_a_request_hangs()
 an_error_is_printed_on_the_normal_screen()
