@@ -20,6 +20,7 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 
 public class ShareConsumers {
     private static final long WORK_MS = 50;
+    private static final long IDLE_MS = 50;
     private static final AtomicInteger NUMBERS = new AtomicInteger();
 
     private final int number = NUMBERS.getAndIncrement();
@@ -58,8 +59,12 @@ public class ShareConsumers {
         consumer.subscribe(List.of(topic));
         while (true) {
             try {
-                ConsumerRecords<String, String> records = consumer.poll(Duration.ofSeconds(1));
-                if (records.isEmpty()) continue;
+                // A longer poll spins while a heartbeat is due, and twenty of them starve their network threads.
+                ConsumerRecords<String, String> records = consumer.poll(Duration.ZERO);
+                if (records.isEmpty()) {
+                    Thread.sleep(IDLE_MS);
+                    continue;
+                }
                 process(records);
                 if (isExplicit) acknowledge(records);
             } catch (KafkaException error) {
