@@ -399,8 +399,27 @@ async fn new_identity(cluster: &mut Cluster, acks: i16) -> Result<Option<(i64, i
         .with_transactional_id(None)
         .with_producer_id(ProducerId(-1))
         .with_producer_epoch(-1);
-    let response = cluster.call(Target::Any, &request).await?;
-    Ok((response.error_code == 0).then_some((response.producer_id.0, response.producer_epoch)))
+    // A broker without a block of ids, as after its start, has to ask the controller first.
+    let temporary = [
+        ErrorCode::CoordinatorLoadInProgress,
+        ErrorCode::CoordinatorNotAvailable,
+        ErrorCode::NotCoordinator,
+    ];
+    let mut retries = cluster.retries();
+    loop {
+        let response = cluster.call(Target::Any, &request).await?;
+        match ErrorCode::check(response.error_code) {
+            Ok(()) => return Ok(Some((response.producer_id.0, response.producer_epoch))),
+            // This user may write to no topic, and the error of the write names the topic.
+            Err(ErrorCode::ClusterAuthorizationFailed) => return Ok(None),
+            Err(code) if temporary.contains(&code) && retries.wait().await => {}
+            // Without an id, a repeated batch would be stored twice.
+            Err(code) => {
+                let message = code.message().to_owned();
+                return Err(ClientError::Refused { code, message });
+            }
+        }
+    }
 }
 
 /// Whether the same batch may be accepted later, perhaps by another broker.

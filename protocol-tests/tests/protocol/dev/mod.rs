@@ -9,5 +9,6 @@ mod resets_leave_nothing_behind;
 mod starts_and_resets_are_quick;
 mod the_clock_advances;
 mod the_command_starts_and_ends;
+mod the_console_producer_writes_once;
 mod the_manual_works;
 mod waits_end_at_their_condition;
