@@ -661,7 +661,8 @@ fn metrics_count_records_and_sessions_and_end_with_their_topic() {
     assert_eq!(session.fetch().error_code, UNKNOWN_TOPIC_ID);
     drop(session);
     let evictions = "kafka_server_sharesessioncache_sharesessionevictions_total";
-    assert_eq!(metrics.wait_for(evictions, 1.0).value(SESSIONS), 0.0);
+    metrics.wait_for(evictions, 1.0);
+    assert_eq!(metrics.scrape().value(SESSIONS), 0.0);
 }
 
 #[test]

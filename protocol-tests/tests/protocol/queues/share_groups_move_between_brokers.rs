@@ -12,6 +12,7 @@ use kafka_protocol::messages::{
 use protocol_tests::BrokerKind::{ApacheKafka, Barnabas};
 use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
+use protocol_tests::log_dirs::names_in;
 use protocol_tests::share::{
     ACCEPT, EARLIEST, Member, QUICK_GROUPS, REJECT, RELEASE, SHARE, Session, set_group_options,
     start_offset_and_lag,
@@ -89,6 +90,10 @@ fn a_directory_goes_to_apache_kafka_and_back() {
     let partition = (client.create_topic(TOPIC, 1), 0);
     client.call(9, &records(0));
     create_groups_without_members(&mut client);
+    // Kafka applies an option only after its response, so all are set before it runs.
+    for number in 0..4 {
+        set_group_options(&mut client, &format!("group-{number}"), &[EARLIEST]);
+    }
     // Each broker continues the groups of all earlier ones, and creates another.
     let mut members: Vec<Member> = Vec::new();
     for release in [
@@ -98,12 +103,7 @@ fn a_directory_goes_to_apache_kafka_and_back() {
         Some(KafkaRelease::V4_1),
     ] {
         if release == Some(KafkaRelease::V4_1) {
-            // Kafka 4.1 does not know level 2, which the metadata log now had for a while.
-            for (action, level) in [("upgrade", 2), ("downgrade", 1)] {
-                let (server, feature) = (broker.bootstrap(), format!("share.version={level}"));
-                let arguments = ["--bootstrap-server", &server, action, "--feature", &feature];
-                run_built_in_tool("features", &arguments, b"").expect_success();
-            }
+            visit_level_2(&broker);
         }
         if !members.is_empty() {
             broker.stop();
@@ -115,7 +115,6 @@ fn a_directory_goes_to_apache_kafka_and_back() {
         }
         let mut client = Connection::open(&broker);
         let group = format!("group-{}", members.len());
-        set_group_options(&mut client, &group, &[EARLIEST]);
         members.push(Member::join(&mut client, &group, &[TOPIC]));
         for (turn, member) in (1..).zip(members.iter_mut().rev()) {
             member.assignment.clear();
@@ -137,6 +136,21 @@ fn a_directory_goes_to_apache_kafka_and_back() {
         assert_eq!(types, vec!["share"; members.len() + 1]);
     }
     take_turn(&broker, "reset", partition, 1);
+}
+
+/// Raises `share.version` to a level that Kafka 4.1 does not know, and lowers it again.
+fn visit_level_2(broker: &Broker) {
+    let newest_snapshot = || {
+        let names = names_in(&broker.log_dir().join("__cluster_metadata-0")).into_iter();
+        names.filter(|it| it.ends_with(".checkpoint")).max()
+    };
+    let before = newest_snapshot();
+    for (action, level) in [("upgrade", 2), ("downgrade", 1)] {
+        let (server, feature) = (broker.bootstrap(), format!("share.version={level}"));
+        let arguments = ["--bootstrap-server", &server, action, "--feature", &feature];
+        run_built_in_tool("features", &arguments, b"").expect_success();
+    }
+    wait_until("a snapshot follows", || newest_snapshot() > before);
 }
 
 /// Leaves the group `reset`, which only has a start offset, and the records of a deleted group.
@@ -177,6 +191,12 @@ fn a_mixed_cluster_serves_a_group_with_each_role_on_each_kind_of_broker() {
         &nodes,
         &[QUICK_FAILOVER, QUICK_GROUPS, OPTIONS, &on_both].concat(),
     );
+    let mut client = Connection::open(cluster.node(ours));
+    let groups = [0, 1].map(|partition| id_in_partition("group", partition, 2));
+    // A broker that has the topic also has these earlier options.
+    for group in [&groups[0], &groups[1], "console"] {
+        set_group_options(&mut client, group, &[EARLIEST]);
+    }
     // Neighbouring partitions have different share coordinators.
     let replicas: [&[i32]; 4] = [
         &[ours, kafka],
@@ -192,11 +212,8 @@ fn a_mixed_cluster_serves_a_group_with_each_role_on_each_kind_of_broker() {
         assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
     }
 
-    let mut client = Connection::open(cluster.node(ours));
-    let groups = [0, 1].map(|partition| id_in_partition("group", partition, 2));
     let mut placements = BTreeSet::new();
     for group in &groups {
-        set_group_options(&mut client, group, &[EARLIEST]);
         let coordinator = find_coordinator(&mut client, GROUP, group);
         Member::join(
             &mut Connection::open(cluster.node(coordinator)),
@@ -236,11 +253,6 @@ fn a_mixed_cluster_serves_a_group_with_each_role_on_each_kind_of_broker() {
 }
 
 fn the_built_in_consumer_reads_from_both(cluster: &Cluster) {
-    set_group_options(
-        &mut Connection::open(cluster.any_broker()),
-        "console",
-        &[EARLIEST],
-    );
     let line = format!(
         "--bootstrap-server {} --topic {TOPIC} --group console --max-messages 24 \
          --formatter-property print.partition=true",
@@ -257,7 +269,10 @@ fn the_built_in_consumer_reads_from_both(cluster: &Cluster) {
     );
     let mut coordinator = Connection::open(cluster.node(id));
     for partition in 0..4 {
-        let progress = start_offset_and_lag(&mut coordinator, "console", (TOPIC, partition));
-        assert_eq!(progress.map(|(_, lag)| lag), Some(0), "{output:?}");
+        // The lag is unknown while the leader is slow to respond.
+        wait_until(&format!("no lag in {partition} after {output:?}"), || {
+            let progress = start_offset_and_lag(&mut coordinator, "console", (TOPIC, partition));
+            progress.is_some_and(|(_, lag)| lag == 0)
+        });
     }
 }

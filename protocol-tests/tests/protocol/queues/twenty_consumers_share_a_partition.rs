@@ -91,13 +91,10 @@ fn read_under_kills(nodes: u8) {
 
     for (consumers, earlier) in running.iter().zip(earlier) {
         let library = consumers.library;
-        let later = consumers.wait_for(TOPIC, "the last record is reported", |report| {
-            report.deliveries.contains_key(&(end - 1))
+        let later = consumers.wait_for(TOPIC, "every record is delivered", |later| {
+            let reports = [&earlier, later];
+            (0..end).all(|offset| reports.iter().any(|it| it.deliveries.contains_key(&offset)))
         });
-        let delivered = earlier.deliveries.keys().chain(later.deliveries.keys());
-        let delivered: BTreeSet<_> = delivered.copied().collect();
-        let missing: Vec<_> = (0..end).filter(|it| !delivered.contains(it)).collect();
-        assert_eq!(missing, [0; 0], "{library:?}: never delivered");
 
         let mut again = earlier.accepted.clone();
         again.retain(|offset| later.deliveries.contains_key(offset));
