@@ -1,24 +1,26 @@
 //! The unmodified Kafka modules of Testcontainers start the image in place of `apache/kafka` or
 //! `confluentinc/cp-kafka`. Each program runs several tests in parallel, which write and read.
 
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use protocol_tests::containers::image_under_test;
-use protocol_tests::process::run;
+use protocol_tests::process::{Output, RunningProgram, run};
 use protocol_tests::tools::tools_dir;
 use protocol_tests::wait::LIMIT;
 use protocol_tests::{certificates, java};
 
 #[test]
 fn java_tests_start_containers_with_each_class() {
-    expect_containers(4, || java::program("TestcontainersModules.java", &[]));
+    let program = || java::program("TestcontainersModules.java", &[]);
+    expect_containers("java", 4, program);
 }
 
 #[test]
 fn python_tests_start_containers() {
-    expect_containers(2, || {
+    expect_containers("python", 2, || {
         let mut command = Command::new(tools_dir().join("python/bin/python"));
         command
             .arg(source("python/testcontainers_module.py"))
@@ -30,7 +32,7 @@ fn python_tests_start_containers() {
 #[test]
 fn node_tests_start_containers() {
     let directory = tempfile::tempdir().unwrap();
-    expect_containers(3, || {
+    expect_containers("node", 3, || {
         certificates::create(directory.path());
         let mut openssl = Command::new("openssl");
         let export = "pkcs12 -export -in server.pem -out server.pfx -passout pass:store-secret";
@@ -47,7 +49,8 @@ fn node_tests_start_containers() {
 
 #[test]
 fn go_tests_start_containers() {
-    expect_containers(2, || Command::new(tools_dir().join("go/testcontainers")));
+    let program = || Command::new(tools_dir().join("go/testcontainers"));
+    expect_containers("go", 2, program);
 }
 
 fn source(file: &str) -> PathBuf {
@@ -56,7 +59,7 @@ fn source(file: &str) -> PathBuf {
 
 /// Runs a program with the image as its last argument. It prints a line for each container whose
 /// records it has read.
-fn expect_containers(count: usize, program: impl Fn() -> Command) {
+fn expect_containers(language: &str, count: usize, program: impl Fn() -> Command) {
     let Some(image) = image_under_test() else {
         return;
     };
@@ -68,10 +71,56 @@ fn expect_containers(count: usize, program: impl Fn() -> Command) {
         // Modules that find /.dockerenv would connect to the default gateway instead.
         .env("TESTCONTAINERS_HOST_OVERRIDE", "localhost")
         .env("TESTCONTAINERS_CONNECTION_MODE", "docker_host");
-    let output = run("the tests", &mut command, b"", Duration::from_secs(240))
-        .expect_success()
-        .text();
+    let output = run_module(language, &mut command).expect_success().text();
     print!("{output}");
     let finished = output.lines().filter(|line| line.contains(" read "));
     assert_eq!(finished.count(), count, "{output}");
+}
+
+/// Runs a program that uses the module for this language, and again if it failed by a race within
+/// the module. Each module copies a start script into the running container, which runs the script
+/// as soon as the file exists. On a busy machine, the engine may not have written it by then
+/// (testcontainers-java, issue 11682). No image can prevent that.
+fn run_module(language: &str, command: &mut Command) -> Output {
+    const ATTEMPTS: usize = 3;
+    let mut attempt = 1;
+    loop {
+        let events = follow_ends_of_containers(language);
+        let output = run("the tests", command, b"", Duration::from_secs(240));
+        if output.status.success() || attempt == ATTEMPTS || !ran_unfinished_script(&events) {
+            return output;
+        }
+        eprintln!("attempt {attempt}: a container ran its start script before it was written");
+        attempt += 1;
+    }
+}
+
+/// Prints `kill ID` for each signal to a container of this module, and `die ID STATUS` for its end.
+fn follow_ends_of_containers(language: &str) -> RunningProgram {
+    let now = UNIX_EPOCH.elapsed().unwrap();
+    let mut command = Command::new("docker");
+    command
+        .args(["events", "--filter=event=kill", "--filter=event=die"])
+        .arg(format!("--filter=label=org.testcontainers.lang={language}"))
+        .arg(format!(
+            "--since={}.{:09}",
+            now.as_secs(),
+            now.subsec_nanos()
+        ))
+        .arg(r#"--format={{.Action}} {{.Actor.ID}} {{index .Actor.Attributes "exitCode"}}"#);
+    RunningProgram::start("docker events", &mut command)
+}
+
+/// A shell ends with 0 after an empty script, and with 126 if the file is still open for writing.
+/// A node ends with 0 only after a signal, and never with 126.
+fn ran_unfinished_script(events: &RunningProgram) -> bool {
+    let mut signalled = HashSet::new();
+    for event in &events.lines() {
+        match event.split_whitespace().collect::<Vec<_>>()[..] {
+            ["kill", id] => _ = signalled.insert(id.to_owned()),
+            ["die", id, "0" | "126"] if !signalled.contains(id) => return true,
+            _ => {}
+        }
+    }
+    false
 }
