@@ -33,6 +33,8 @@ const RECORD_OVERHEAD_MAX: usize = 21;
 pub(crate) struct ProducerOptions {
     /// The number of replicas that must acknowledge a batch: 0, 1, or -1 for all in sync.
     pub(crate) acks: i16,
+    /// Whether batches have a producer id, by which a broker recognizes a repeated one.
+    pub(crate) is_idempotent: bool,
     pub(crate) compression: Compression,
     /// The size in bytes at which a batch is complete, as `batch.size`.
     pub(crate) batch_bytes: usize,
@@ -87,7 +89,7 @@ pub(crate) struct Producer {
     topic: String,
     topic_id: Uuid,
     options: ProducerOptions,
-    /// The producer id and epoch; `None` unless all replicas must acknowledge.
+    /// The producer id and epoch; `None` until a write needs them.
     identity: Option<(i64, i16)>,
     partitions: Vec<Partition>,
     /// The partition for records without a key. It changes with each complete batch.
@@ -102,7 +104,7 @@ struct Partition {
 }
 
 impl Producer {
-    /// Finds the partitions of the topic, which the broker may create, and gets a producer id.
+    /// Finds the partitions of the topic, which the broker may create.
     pub(crate) async fn start(
         cluster: &mut Cluster,
         topic: &str,
@@ -112,12 +114,11 @@ impl Producer {
             Ok(metadata) => metadata,
             Err(code) => return Ok(Err(code)),
         };
-        let identity = new_identity(cluster, options.acks).await?;
         let mut producer = Self {
             topic: topic.to_owned(),
             topic_id: Uuid::nil(),
             options,
-            identity,
+            identity: None,
             partitions: Vec::new(),
             sticky_partition: 0,
         };
@@ -196,6 +197,7 @@ impl Producer {
         &mut self,
         cluster: &mut Cluster,
     ) -> Result<Vec<FailedBatch>, ClientError> {
+        self.ensure_identity(cluster).await?;
         let mut failed = Vec::new();
         let mut waiting = BTreeMap::new();
         for index in 0..self.partitions.len() {
@@ -222,12 +224,22 @@ impl Producer {
         if !failed.is_empty() {
             // A batch that was given up may have been written. Later sequence numbers would then be
             // out of order, so they begin anew with another producer id.
-            self.identity = new_identity(cluster, self.options.acks).await?;
+            self.identity = None;
+        }
+        Ok(failed)
+    }
+
+    /// Gets a producer id if records wait for one.
+    async fn ensure_identity(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        let has_records = |partition: &Partition| partition.batch.records_count() > 0;
+        let lacks_identity = self.options.is_idempotent && self.identity.is_none();
+        if lacks_identity && self.partitions.iter().any(has_records) {
+            self.identity = new_identity(cluster).await?;
             for partition in &mut self.partitions {
                 partition.next_sequence = 0;
             }
         }
-        Ok(failed)
+        Ok(())
     }
 
     /// Encodes the first of `batches`, and makes them the waiting ones of a partition.
@@ -390,11 +402,8 @@ struct WaitingBatches {
     rest: VecDeque<BatchBuilder>,
 }
 
-/// Gets a producer id and epoch; `None` unless all replicas must acknowledge.
-async fn new_identity(cluster: &mut Cluster, acks: i16) -> Result<Option<(i64, i16)>, ClientError> {
-    if acks != -1 {
-        return Ok(None);
-    }
+/// Gets a producer id and epoch; `None` if the user may not have one.
+async fn new_identity(cluster: &mut Cluster) -> Result<Option<(i64, i16)>, ClientError> {
     let request = InitProducerIdRequest::default()
         .with_transactional_id(None)
         .with_producer_id(ProducerId(-1))
@@ -405,6 +414,7 @@ async fn new_identity(cluster: &mut Cluster, acks: i16) -> Result<Option<(i64, i
         ErrorCode::CoordinatorNotAvailable,
         ErrorCode::NotCoordinator,
     ];
+    let may_pass = |code| temporary.contains(&code) || is_retriable(code);
     let mut retries = cluster.retries();
     loop {
         let response = cluster.call(Target::Any, &request).await?;
@@ -412,7 +422,7 @@ async fn new_identity(cluster: &mut Cluster, acks: i16) -> Result<Option<(i64, i
             Ok(()) => return Ok(Some((response.producer_id.0, response.producer_epoch))),
             // This user may write to no topic, and the error of the write names the topic.
             Err(ErrorCode::ClusterAuthorizationFailed) => return Ok(None),
-            Err(code) if temporary.contains(&code) && retries.wait().await => {}
+            Err(code) if may_pass(code) && retries.wait().await => {}
             // Without an id, a repeated batch would be stored twice.
             Err(code) => {
                 let message = code.message().to_owned();

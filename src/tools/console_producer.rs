@@ -193,8 +193,11 @@ async fn produce(options: &Options) -> Result<(), Exception> {
         .value("max-partition-memory-bytes")
         .or_else(|| options.value("batch-size"));
     let batch_bytes = batch_bytes.or_else(|| properties.get("batch.size"));
+    let acks = parse_acks(properties.get("acks").unwrap_or("-1"))?;
+    let idempotence = properties.get("enable.idempotence").unwrap_or("true");
     let producer_options = ProducerOptions {
-        acks: parse_acks(properties.get("acks").unwrap_or("-1"))?,
+        acks,
+        is_idempotent: acks == -1 && !idempotence.trim().eq_ignore_ascii_case("false"),
         compression: compression(options, &properties)?,
         batch_bytes: batch_bytes
             .and_then(|bytes| bytes.parse().ok())
