@@ -79,6 +79,13 @@ async function writeAndRead(kafka, topic) {
   deepStrictEqual(read, expected);
 }
 
+// After a container has ended at its start, the program may never end by itself.
+const limit = setTimeout(() => {
+  console.error("the tests did not end in time");
+  process.exit(1);
+}, 120_000);
+limit.unref();
+
 Promise.all([test("first"), test("second"), testSasl()]).catch((error) => {
   console.error(error);
   process.exitCode = 1;

@@ -71,26 +71,35 @@ fn expect_containers(language: &str, count: usize, program: impl Fn() -> Command
         // Modules that find /.dockerenv would connect to the default gateway instead.
         .env("TESTCONTAINERS_HOST_OVERRIDE", "localhost")
         .env("TESTCONTAINERS_CONNECTION_MODE", "docker_host");
-    let output = run_module(language, &mut command).expect_success().text();
+    let has_read_all =
+        |text: &str| text.lines().filter(|it| it.contains(" read ")).count() == count;
+    let has_passed = |output: &Output| output.status.success() && has_read_all(&output.text());
+    let output = run_module(language, &mut command, has_passed)
+        .expect_success()
+        .text();
     print!("{output}");
-    let finished = output.lines().filter(|line| line.contains(" read "));
-    assert_eq!(finished.count(), count, "{output}");
+    assert!(has_read_all(&output), "not {count} containers:\n{output}");
 }
 
 /// Runs a program that uses the module for this language, and again if it failed by a race within
 /// the module. Each module copies a start script into the running container, which runs the script
 /// as soon as the file exists. On a busy machine, the engine may not have written it by then
 /// (testcontainers-java, issue 11682). No image can prevent that.
-fn run_module(language: &str, command: &mut Command) -> Output {
+fn run_module(
+    language: &str,
+    command: &mut Command,
+    has_passed: impl Fn(&Output) -> bool,
+) -> Output {
     const ATTEMPTS: usize = 3;
     let mut attempt = 1;
     loop {
         let events = follow_ends_of_containers(language);
         let output = run("the tests", command, b"", Duration::from_secs(240));
-        if output.status.success() || attempt == ATTEMPTS || !ran_unfinished_script(&events) {
+        if has_passed(&output) || attempt == ATTEMPTS || !ran_unfinished_script(&events) {
             return output;
         }
-        eprintln!("attempt {attempt}: a container ran its start script before it was written");
+        let (events, output) = (events.output(), output.all_text());
+        eprintln!("attempt {attempt} ran an unfinished start script:\n{events}\n{output}");
         attempt += 1;
     }
 }
@@ -112,15 +121,19 @@ fn follow_ends_of_containers(language: &str) -> RunningProgram {
 }
 
 /// A shell ends with 0 after an empty script, and with 126 if the file is still open for writing.
-/// A node ends with 0 only after a signal, and never with 126.
+/// A node ends with 0 only after a signal, and never with 126. If a container has ended by itself
+/// with another status, the failure is the image's.
 fn ran_unfinished_script(events: &RunningProgram) -> bool {
     let mut signalled = HashSet::new();
+    let mut has_run_one = false;
     for event in &events.lines() {
         match event.split_whitespace().collect::<Vec<_>>()[..] {
             ["kill", id] => _ = signalled.insert(id.to_owned()),
-            ["die", id, "0" | "126"] if !signalled.contains(id) => return true,
+            ["die", id, _] if signalled.contains(id) => {}
+            ["die", _, "0" | "126"] => has_run_one = true,
+            ["die", ..] => return false,
             _ => {}
         }
     }
-    false
+    has_run_one
 }
