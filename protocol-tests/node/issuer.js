@@ -15,7 +15,8 @@ const { createInterface } = require("node:readline");
 const { text } = require("node:stream/consumers");
 
 const directory = process.argv[3];
-const briefSeconds = 4;
+// librdkafka renews a token after 80% of its life, but looks only once a second: too late for a shorter life.
+const briefSeconds = (name) => (name === "brief-Librdkafka" ? 9 : 4);
 let key;
 
 function rotate() {
@@ -29,7 +30,7 @@ function rotate() {
 
 function issue(name) {
   const now = Math.ceil(Date.now() / 1000);
-  const seconds = name.startsWith("brief-") ? briefSeconds : 3600;
+  const seconds = name.startsWith("brief-") ? briefSeconds(name) : 3600;
   const claims = { iss: "issuer", aud: "kafka", sub: name, scope: "kafka", iat: now - 1, exp: now + seconds };
   const defects = {
     expired: { iat: now - 7200, exp: now - 3600 },

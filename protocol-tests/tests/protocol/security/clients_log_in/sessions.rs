@@ -18,6 +18,14 @@ use super::{JAVA_ERROR, WRONG_SCRAM, kcat};
 /// Longer than a session of [`Listener::Brief`], and than a token for a name with `brief-` lasts.
 const BEYOND_A_SESSION: Duration = Duration::from_millis(SESSION_MS + 2500);
 
+/// Longer than the first session of this user. The issuer gives librdkafka tokens of up to 10 s.
+fn beyond_a_session_of(user: &str) -> Duration {
+    match user {
+        "brief-Librdkafka" => Duration::from_millis(10_500),
+        _ => BEYOND_A_SESSION,
+    }
+}
+
 #[test]
 fn consumers_outlast_their_tokens_and_sessions() {
     let users = ["Java", "Librdkafka", "KafkaPython", "FranzGo", "KafkaJs"];
@@ -97,8 +105,8 @@ impl Logins {
                 .first_by_peer
                 .entry(peer.to_owned())
                 .or_insert_with(Instant::now);
-            let user = field("user=").filter(|_| first.elapsed() > BEYOND_A_SESSION)?;
-            Some(user.trim_matches('"').to_owned())
+            let user = field("user=")?.trim_matches('"');
+            (first.elapsed() > beyond_a_session_of(user)).then(|| user.to_owned())
         };
         lines.iter().filter_map(renewed).collect()
     }
