@@ -42,12 +42,17 @@ pub const FOR_EVER_MS: i32 = 600_000;
 pub struct Connection {
     stream: TcpStream,
     next_correlation_id: i32,
+    /// The kind of the broker under test, unless the connection was opened to a [`Broker`].
+    broker_kind: BrokerKind,
 }
 
 impl Connection {
     #[track_caller]
     pub fn open(broker: &Broker) -> Self {
-        Self::open_to_address(&broker.host, broker.port())
+        Self {
+            broker_kind: broker.kind(),
+            ..Self::open_to_address(&broker.host, broker.port())
+        }
     }
 
     #[track_caller]
@@ -76,6 +81,7 @@ impl Connection {
         let connection = Self {
             stream,
             next_correlation_id: 1,
+            broker_kind: BrokerKind::from_env(),
         };
         connection.set_response_timeout(LIMIT);
         connection
@@ -327,10 +333,9 @@ impl Connection {
         request: &R,
         error_code: impl Fn(&R::Response) -> i16,
     ) -> R::Response {
-        let is_final = |response: &R::Response| {
-            !NOT_YET.contains(&error_code(response))
-                || BrokerKind::from_env() == BrokerKind::Barnabas
-        };
+        let has_no_gap = self.broker_kind == BrokerKind::Barnabas;
+        let is_final =
+            |response: &R::Response| has_no_gap || !NOT_YET.contains(&error_code(response));
         let response = poll(LIMIT, || Some(self.call(version, request)).filter(is_final));
         response.unwrap_or_else(|| self.call(version, request))
     }

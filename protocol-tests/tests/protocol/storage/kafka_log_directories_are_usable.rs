@@ -135,6 +135,8 @@ fn an_old_metadata_version_is_kept_and_respected() {
         broker.restart();
         let mut client = Connection::open(&broker);
         client.create_topic("u", 1);
+        // This waits until Kafka leads the partition again.
+        assert_eq!(client.end_offset("t", 0), 1);
         assert_eq!(client.produce("t", -1, &[b"two"]), 1);
         let metadata = broker.log_dir().join("__cluster_metadata-0");
         broker.wait_until("Kafka writes a snapshot", || {
