@@ -7,6 +7,7 @@ pub(crate) const RUN_DIRECTORY: &str = "PROTOCOL_TESTS_RUN_DIRECTORY";
 
 /// The directory into which `scripts/install-test-tools` installs the tools.
 pub fn tools_dir() -> PathBuf {
+    crate::permission::require_foreign("the stock tools");
     let tools_dir = match std::env::var_os("BARNABAS_TEST_TOOLS") {
         Some(given) => PathBuf::from(given),
         None => PathBuf::from(std::env::var_os("HOME").expect("HOME is set"))

@@ -9,6 +9,9 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use crate::failure::{report_panics, wait_ran_out};
+use crate::permission::require_program;
+
 /// The time limit of a client or a tool that runs to its end.
 pub(crate) const TOOL_LIMIT: Duration = Duration::from_secs(240);
 
@@ -66,6 +69,7 @@ impl SharedState {
 /// Starts a program with pipes for its input and output.
 #[track_caller]
 fn spawn(name: &str, command: &mut Command) -> (Child, Pid) {
+    require_program(command.get_program().as_ref());
     let child = command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -150,11 +154,11 @@ impl RunningProgram {
                 self.exit(),
                 self.last_output()
             ),
-            None => panic!(
+            None => wait_ran_out(format!(
                 "{} did not write the expected line within {limit:?}; its output:\n{}",
                 self.name,
                 self.last_output()
-            ),
+            )),
         }
     }
 
@@ -165,7 +169,9 @@ impl RunningProgram {
         });
         exit.unwrap_or_else(|| {
             let (name, output) = (&self.name, self.last_output());
-            panic!("{name} did not end within {limit:?}; its output:\n{output}")
+            wait_ran_out(format!(
+                "{name} did not end within {limit:?}; its output:\n{output}"
+            ))
         })
     }
 
@@ -206,7 +212,10 @@ pub(crate) fn last_lines(lines: &[String]) -> String {
 impl Drop for RunningProgram {
     fn drop(&mut self) {
         self.signal(Signal::SIGKILL);
-        let _ = self.state.wait(Duration::from_secs(10), |state| state.exit);
+        // The kind of a failure depends on a panic in the last lines.
+        let is_read = |state: &ProgramState| state.open_streams == 0 || !thread::panicking();
+        let ended = |state: &ProgramState| state.exit.filter(|_| is_read(state));
+        let _ = self.state.wait(Duration::from_secs(10), ended);
     }
 }
 
@@ -219,6 +228,7 @@ fn collect_lines(stream: impl Read + Send + 'static, output: &Arc<SharedState>) 
             let text = String::from_utf8_lossy(&line);
             let text = text.trim_end_matches(['\n', '\r']).to_owned();
             line.clear();
+            report_panics(&text);
             printed.update(|state| state.lines.push(text));
         }
         printed.update(|state| state.open_streams -= 1);
@@ -277,12 +287,14 @@ pub fn run(name: &str, command: &mut Command, input: &[u8], limit: Duration) -> 
         stderr: String::from_utf8_lossy(&stderr.join().expect("the reader does not panic"))
             .into_owned(),
     };
-    assert!(
-        !status.1,
-        "{name} did not end within {limit:?} ({command:?})\nstandard error: {}\nstandard output: {}",
-        output.stderr,
-        output.text().chars().take(4000).collect::<String>()
-    );
+    report_panics(&output.all_text());
+    if status.1 {
+        wait_ran_out(format!(
+            "{name} did not end within {limit:?} ({command:?})\nstandard error: {}\nstandard output: {}",
+            output.stderr,
+            output.text().chars().take(4000).collect::<String>()
+        ));
+    }
     output
 }
 

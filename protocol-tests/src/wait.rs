@@ -5,6 +5,8 @@
 
 use std::time::{Duration, Instant};
 
+use crate::failure::wait_ran_out;
+
 /// The time limit of [`wait_until`], which only a failing test reaches.
 pub const LIMIT: Duration = Duration::from_secs(90);
 
@@ -30,8 +32,9 @@ pub fn poll<T>(limit: Duration, mut find: impl FnMut() -> Option<T>) -> Option<T
 /// Polls until the condition is true, and fails after [`LIMIT`].
 #[track_caller]
 pub fn wait_until(description: &str, mut condition: impl FnMut() -> bool) {
-    let found = poll(LIMIT, || condition().then_some(()));
-    assert!(found.is_some(), "not within {LIMIT:?}: {description}");
+    if poll(LIMIT, || condition().then_some(())).is_none() {
+        wait_ran_out(format!("not within {LIMIT:?}: {description}"));
+    }
 }
 
 /// Lets at least this time pass, where the time itself is the subject: a fault lasts that long, or
