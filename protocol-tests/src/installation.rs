@@ -14,7 +14,7 @@ pub fn tools_dir() -> PathBuf {
             .join(".cache/barnabas/test-tools"),
     };
     assert!(
-        ["kafka", "python", "node", "go", "rust"]
+        ["kafka", "python", "node", "go"]
             .iter()
             .all(|part| tools_dir.join(format!("{part}.done")).exists()),
         "the stock tools are not in {}: run scripts/install-test-tools",
