@@ -104,13 +104,6 @@ pub fn start_go_client_at(bootstrap: &str, arguments: &[&str]) -> RunningProgram
     RunningProgram::start("the Go client", command.arg(bootstrap).args(arguments))
 }
 
-#[track_caller]
-pub fn run_rust_client(broker: &Broker, arguments: &[&str]) -> String {
-    let mut command = Command::new(tools_dir().join("rust/client"));
-    command.arg(broker.bootstrap()).args(arguments);
-    run_client("the Rust client", with_tls(&mut command, broker))
-}
-
 fn node_command(script: &str, broker: &Broker, arguments: &[&str]) -> Command {
     let mut command = Command::new("node");
     command

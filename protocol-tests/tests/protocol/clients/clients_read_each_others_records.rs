@@ -1,19 +1,18 @@
 //! Clients that are not based on librdkafka write, administer, and read the records of all others.
 //!
 //! Their versions are pinned in `scripts/stock-tools/requirements.txt`, `node/package.json`,
-//! `go/go.mod` and `rust/Cargo.lock`. `python/story.py` defines the records.
+//! `go/go.mod` and `Cargo.toml`. `python/story.py` defines the records.
 
 use std::thread;
 
 use protocol_tests::Broker;
-use protocol_tests::tools::{
-    run_go_client, run_java_source, run_node_script, run_python_script, run_rust_client,
+use protocol_tests::tools::{run_go_client, run_java_source, run_node_script, run_python_script};
+
+use super::rskafka_reads_its_records::{
+    KEEP_OLD_RECORDS, TOPICS, read_with_rskafka, write_with_rskafka,
 };
 
 const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
-
-/// The records have old timestamps, so retention would delete them during a slow run.
-const KEEP_OLD_RECORDS: (&str, &str) = ("log.retention.ms", "-1");
 
 #[test]
 fn each_client_reads_the_records_of_all_other_clients() {
@@ -33,7 +32,7 @@ fn check_clients(mut broker: Broker) {
         scope.spawn(|| run_java_source("JavaClient.java", &broker, &["write"]));
         scope.spawn(|| {
             run_go_client(&broker, &["write"]);
-            run_rust_client(&broker, &["write"]);
+            write_with_rskafka(&broker);
             run_node_script("client.js", &broker, &[]);
             run_python_script("kafka_python_client.py", &broker, &["write"]);
             run_python_script("aiokafka_client.py", &broker, &["write"]);
@@ -53,20 +52,22 @@ fn read_with_all_clients(broker: &Broker) {
         "kafka-python",
         "aiokafka",
         "kafkajs",
-        "rskafka",
     ]
     .iter()
         .flat_map(|client| CODECS.map(|codec| format!("{client}-{codec}")))
         // KafkaJS does not write this topic; `node/client.js` says why.
         .filter(|topic| topic != "kafkajs-lz4")
+        .chain(TOPICS.map(str::to_owned))
         .collect();
     let mut arguments = vec!["read"];
     arguments.extend(topics.iter().map(String::as_str));
+    let mut of_rskafka = arguments.clone();
+    of_rskafka.retain(|topic| topic.ends_with("-none") || topic.ends_with("-snappy"));
     thread::scope(|scope| {
         scope.spawn(|| run_java_source("JavaClient.java", broker, &arguments));
         scope.spawn(|| {
             run_go_client(broker, &arguments);
-            run_rust_client(broker, &arguments);
+            read_with_rskafka(broker, &of_rskafka);
             run_python_script("kafka_python_client.py", broker, &arguments);
             run_python_script("aiokafka_client.py", broker, &arguments);
         });

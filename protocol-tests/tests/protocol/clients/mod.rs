@@ -3,3 +3,4 @@
 mod clients_read_each_others_records;
 mod confluent_python_reads_its_records;
 mod kcat_returns_every_byte;
+mod rskafka_reads_its_records;
