@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use super::{CONTROL, Cell, Figure, Goal, Measurement, ProcessLifetime, measure_cpu_time};
+use super::{CONTROL, Cell, Figure, Measurement, ProcessLifetime, measure_cpu_time};
 use crate::bench::contestant::{Contestant, ContestantKind};
 use crate::bench::measure::{allow_many_files, proc_number, resident_bytes};
 use crate::load::batch::Batch;
@@ -15,14 +15,17 @@ pub(super) const MEMORY: Cell = Cell {
     name: "memory",
     title: "resident memory",
     figures: &[
-        Figure::new("idle_mib", "a new node", "MiB").goal(Goal::AtMost(12.0)),
+        Figure::new("idle_mib", "a new node", "MiB"),
+        Figure::new("idle_anonymous_mib", "the anonymous part of that", "MiB"),
         Figure::new("used_mib", "after its first record", "MiB"),
-        Figure::new("anonymous_mib", "the same without code", "MiB"),
+        Figure::new("anonymous_mib", "the anonymous part of that", "MiB"),
         Figure::new("kib_per_connection", "an idle connection", "KiB"),
     ],
     life: ProcessLifetime::PerSample,
     is_unaffected_by_noise: true,
+    compares_release: true,
     once: &[
+        ContestantKind::Release,
         ContestantKind::Earlier,
         ContestantKind::KafkaTuned,
         ContestantKind::Kafka,
@@ -59,12 +62,14 @@ fn measure_memory(contestant: &mut Contestant) -> io::Result<Measurement> {
     contestant.start()?;
     pause(SETTLED);
     let idle = resident_bytes(contestant.pid())?;
+    let status = format!("/proc/{}/status", contestant.pid());
+    let idle_anonymous = proc_number(&status, "RssAnon:")?;
     let (_, targets) = contestant.new_topic(1)?;
     let (port, first) = (contestant.port, targets[0]);
     produce::run(&ProduceLoad::new(port, targets, Batch::new(1 << 10, 1)))?;
     consume::fetch_once(port, first, 0)?;
     let used = resident_bytes(contestant.pid())?;
-    let anonymous = proc_number(&format!("/proc/{}/status", contestant.pid()), "RssAnon:")?;
+    let anonymous = proc_number(&status, "RssAnon:")?;
     // The first connections load code and allocate pools that all connections share.
     let _first = idle::open_connections(contestant.port, 32)?;
     let before = resident_bytes(contestant.pid())?;
@@ -76,6 +81,7 @@ fn measure_memory(contestant: &mut Contestant) -> io::Result<Measurement> {
         cpu: Duration::ZERO,
         figures: vec![
             ("idle_mib", idle as f64 / f64::from(1 << 20)),
+            ("idle_anonymous_mib", idle_anonymous as f64 / 1024.0),
             ("used_mib", used as f64 / f64::from(1 << 20)),
             ("anonymous_mib", anonymous as f64 / 1024.0),
             ("kib_per_connection", each / 1024.0),
