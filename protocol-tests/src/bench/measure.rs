@@ -59,6 +59,14 @@ pub fn wait_until_quiet(pids: &[i32], limit: Duration) -> io::Result<()> {
     }
 }
 
+/// Prints seven times, and returns their median.
+pub fn median_time(what: &str, measure: impl FnMut() -> Duration) -> Duration {
+    let mut times = Vec::from_iter(std::iter::repeat_with(measure).take(7));
+    times.sort();
+    println!("note: {what}: {times:.0?}");
+    times[times.len() / 2]
+}
+
 pub fn open_file_count(pid: i32) -> io::Result<usize> {
     Ok(fs::read_dir(format!("/proc/{pid}/fd"))?.count())
 }

@@ -5,28 +5,23 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
+use protocol_tests::bench::measure::median_time;
 use protocol_tests::broker::{binary, without_kafka_variables};
 use protocol_tests::process::RunningProgram;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::wire::Connection;
 
 const GOAL: Duration = Duration::from_millis(60);
-const TRIES: usize = 300;
 
 #[test]
 fn a_new_broker_serves_its_first_record_in_sixty_milliseconds() {
     skip_unless_barnabas!();
-    // The best of several attempts counts, because other processes may slow the machine down.
-    let mut best = Duration::MAX;
-    for _ in 0..TRIES {
+    let median = median_time("a new broker serves a record", || {
         let profile = time_steps_to_first_record();
         println!("since the start: {profile:.1?}");
-        best = best.min(profile[profile.len() - 1].1);
-        if best < GOAL {
-            return;
-        }
-    }
-    panic!("the fastest of {TRIES} attempts took {best:?}");
+        profile[profile.len() - 1].1
+    });
+    assert!(median < GOAL, "{median:?}");
 }
 
 /// The time from just before the start of the process until each step was done.

@@ -1,8 +1,8 @@
-//! The time of a start and of a reset. The best attempt counts, because other processes may slow the
-//! machine down.
+//! The time of a start and of a reset.
 
 use std::time::{Duration, Instant};
 
+use protocol_tests::bench::measure::median_time;
 use protocol_tests::dev::DevCluster;
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::{skip_unless_barnabas, wire};
@@ -23,25 +23,13 @@ fn time_to_first_record() -> Duration {
 #[test]
 fn three_nodes_take_a_record_within_150_ms() {
     skip_unless_barnabas!();
-    let mut times = (0..200).map(|_| time_to_first_record());
-    assert!(times.any(|time| {
-        println!("{time:.1?}");
-        time < START_GOAL
-    }));
-}
-
-/// Prints seven times, and returns their median.
-fn median(what: &str, measure: impl FnMut() -> Duration) -> Duration {
-    let mut times = Vec::from_iter(std::iter::repeat_with(measure).take(7));
-    times.sort();
-    println!("{what}: {times:.0?}");
-    times[times.len() / 2]
+    let median = median_time("three nodes take a record", time_to_first_record);
+    assert!(median < START_GOAL, "{median:?}");
 }
 
 #[test]
-#[ignore = "a measurement for a quiet machine, see protocol-tests/README.md"]
 fn the_times_of_starts_and_resets() {
-    median("three nodes take a record", time_to_first_record);
+    skip_unless_barnabas!();
     let names = || (0..TOPICS).map(|number| format!("t{number}"));
     let file = tempfile::NamedTempFile::new().unwrap();
     let lines: String = names().map(|name| format!("  {name}: {{}}\n")).collect();
@@ -54,8 +42,8 @@ fn the_times_of_starts_and_resets() {
     let mut of_one_node = Vec::new();
     for nodes in [1, 3] {
         let dev = DevCluster::start(nodes);
-        median(&format!("{nodes} nodes, no topics"), || time_reset(&dev));
-        let dropped = median(&format!("{nodes} nodes, topics of a test"), || {
+        median_time(&format!("{nodes} nodes, no topics"), || time_reset(&dev));
+        let dropped = median_time(&format!("{nodes} nodes, topics of a test"), || {
             let mut request = wire::create_topics("", 1);
             let topic = request.topics[0].clone().with_replication_factor(-1);
             let named = |name: String| topic.clone().with_name(wire::topic_name(&name));
@@ -66,7 +54,7 @@ fn the_times_of_starts_and_resets() {
         });
         drop(dev);
         let dev = DevCluster::start_with(nodes, &["--resources", utf8(file.path())]);
-        let declared = median(&format!("{nodes} nodes, declared topics"), || {
+        let declared = median_time(&format!("{nodes} nodes, declared topics"), || {
             time_reset(&dev)
         });
         let all = wire::metadata("").with_topics(None);
