@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::Broker;
@@ -22,23 +21,14 @@ pub struct ExecutionCounts {
 }
 
 impl ExecutionCounts {
-    /// The cost of one request, where `self` served `requests` more requests than `fewer`.
-    pub fn cost_beyond(self, fewer: Self, requests: u64) -> Self {
+    /// The cost of one of so many requests.
+    pub fn per_request(self, requests: u64) -> Self {
         let requests = requests as f64;
         Self {
-            instructions: (self.instructions - fewer.instructions) / requests,
-            allocations: (self.allocations - fewer.allocations) / requests,
+            instructions: self.instructions / requests,
+            allocations: self.allocations / requests,
         }
     }
-}
-
-/// Starts a broker under callgrind, runs `work` against it, and returns what the broker executed.
-pub fn count_executed(work: impl FnOnce(&Broker) -> io::Result<()>) -> io::Result<ExecutionCounts> {
-    let mut broker = Broker::prepare(&[]);
-    let profile = start_under_callgrind(&mut broker, "--instr-atstart=yes");
-    work(&broker)?;
-    broker.stop();
-    read_profile(&profile)
 }
 
 /// Starts a stopped broker and runs `work` twice. Only the second run is counted, and slowed down.
@@ -46,16 +36,26 @@ pub fn count_warm_run(
     broker: &mut Broker,
     work: impl Fn() -> io::Result<()>,
 ) -> io::Result<ExecutionCounts> {
-    let profile = start_under_callgrind(broker, "--instr-atstart=no");
-    let pid = format!("--pid={}", broker.process().pid());
+    start_under_callgrind(broker);
+    count_second_run(&[broker], work)?;
+    stop_and_read_counts(broker)
+}
+
+/// Runs `work` twice. Nodes from [`start_under_callgrind`] count during the second run.
+pub fn count_second_run(
+    nodes: &[&Broker],
+    mut work: impl FnMut() -> io::Result<()>,
+) -> io::Result<()> {
     for state in ["on", "off"] {
         work()?;
-        let mut command = Command::new("vgdb");
-        command.args([&pid, "instrumentation", state]);
-        run("vgdb", &mut command, b"", LIMIT).expect_success();
+        for node in nodes {
+            let mut command = Command::new("vgdb");
+            command.arg(format!("--pid={}", node.process().pid()));
+            command.args(["instrumentation", state]);
+            run("vgdb", &mut command, b"", LIMIT).expect_success();
+        }
     }
-    broker.stop();
-    read_profile(&profile)
+    Ok(())
 }
 
 /// The cost of a Produce of 1 KiB to a new topic on a running broker, which is stopped afterwards.
@@ -68,26 +68,28 @@ pub fn cost_of_produce(broker: &mut Broker, topic: &str) -> ExecutionCounts {
     let mut load = ProduceLoad::new(broker.port(), target, Batch::new(1024, 1));
     (load.depth, load.requests) = (16, REQUESTS);
     let counts = count_warm_run(broker, || produce::run(&load).map(drop)).expect("the load runs");
-    counts.cost_beyond(ExecutionCounts::default(), REQUESTS)
+    counts.per_request(REQUESTS)
 }
 
-/// Returns the path of the profile, which is written when the broker stops.
-fn start_under_callgrind(broker: &mut Broker, option: &str) -> PathBuf {
-    let profile = broker.directory().join("callgrind.out");
+/// Starts a stopped broker, which counts nothing yet.
+pub fn start_under_callgrind(broker: &mut Broker) {
+    let profile = broker.directory().join(PROFILE);
     broker.run_under(&[
         "valgrind",
         "--tool=callgrind",
         "--compress-strings=no",
         "--compress-pos=no",
-        option,
+        "--instr-atstart=no",
         &format!("--callgrind-out-file={}", profile.display()),
     ]);
     broker.restart();
-    profile
 }
 
-fn read_profile(profile: &Path) -> io::Result<ExecutionCounts> {
-    parse_profile(&fs::read_to_string(profile)?)
+/// Stops a broker, at which callgrind writes its counts. A stripped binary shows no allocations.
+pub fn stop_and_read_counts(broker: &mut Broker) -> io::Result<ExecutionCounts> {
+    broker.stop();
+    let profile = broker.directory().join(PROFILE);
+    parse_profile(&fs::read_to_string(&profile)?)
         .ok_or_else(|| io::Error::other(format!("no totals in {}", profile.display())))
 }
 
@@ -119,6 +121,8 @@ fn parse_profile(profile: &str) -> Option<ExecutionCounts> {
         allocations: allocations as f64,
     })
 }
+
+const PROFILE: &str = "callgrind.out";
 
 /// The prefix of the names of mimalloc's functions.
 const ALLOCATOR: &str = "mi_";

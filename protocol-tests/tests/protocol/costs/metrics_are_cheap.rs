@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteGroupsRequest, DeleteTopicsRequest};
 use protocol_tests::bench::measure::count_system_calls;
-use protocol_tests::callgrind::{ExecutionCounts, cost_of_produce, count_warm_run};
+use protocol_tests::callgrind::{cost_of_produce, count_warm_run};
 use protocol_tests::metrics::{MetricsEndpoint, commit};
 use protocol_tests::wait::{pause, wait_until};
 use protocol_tests::wire::{self, Connection, group_id, topic_name};
@@ -75,13 +75,12 @@ fn a_scrape_of_ten_thousand_partitions_takes_few_instructions() {
         Ok(())
     };
     let total = count_warm_run(&mut broker, scrape_completely).unwrap();
-    let cost = total.cost_beyond(ExecutionCounts::default(), attempts.get());
-    println!("a scrape: {cost:?}, the mean of {}", attempts.get());
+    let cost = total.per_request(attempts.get());
+    println!("note: a scrape: {cost:?}, the mean of {}", attempts.get());
     assert!(cost.instructions < 270e6, "{cost:?}");
 }
 
 #[test]
-#[ignore = "a measurement for a quiet machine, see docs/metrics.md"]
 fn a_scrape_of_ten_thousand_partitions_takes_under_100_ms() {
     skip_unless_barnabas!();
     let (_broker, endpoint) = start_with_ten_thousand_partitions();

@@ -4,6 +4,8 @@
 use std::io;
 
 use protocol_tests::bench::measure::{count_system_calls, trace_system_calls};
+use protocol_tests::callgrind::{count_second_run, start_under_callgrind, stop_and_read_counts};
+use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::load::batch::Batch;
 use protocol_tests::load::commits::CommittingGroups;
 use protocol_tests::load::consume::{self, FetchLoad};
@@ -11,22 +13,14 @@ use protocol_tests::load::frames::TopicIdPartition;
 use protocol_tests::load::paced::PacedLoad;
 use protocol_tests::load::produce::{self, ProduceLoad};
 use protocol_tests::load::share::{self, ShareLoad};
+use protocol_tests::load::stream::tls_config;
 use protocol_tests::share::{QUICK_GROUPS, set_start_offset};
 use protocol_tests::wire::{self, Connection};
-use protocol_tests::{Broker, callgrind, skip_unless_barnabas};
+use protocol_tests::{Broker, BrokerKind, skip, skip_unless_barnabas};
 
 const BATCH: usize = 16 << 10;
 const REQUESTS: u64 = 2048;
 const FETCH: i32 = 1 << 20;
-
-/// The allocations of a request when the limit was set, plus a tenth.
-const PRODUCE_ALLOCATIONS: f64 = 7.0;
-const FETCH_ALLOCATIONS: f64 = 7.0;
-const SESSION_FETCH_ALLOCATIONS: f64 = 23.0;
-/// The instructions with the profile `dev`, plus a third: libraries choose code by processor.
-const PRODUCE_INSTRUCTIONS: f64 = 16_000.0;
-const FETCH_INSTRUCTIONS: f64 = 23_000.0;
-const SESSION_FETCH_INSTRUCTIONS: f64 = 46_000.0;
 
 fn produce_load(broker: &Broker, batch: Batch, depth: usize) -> ProduceLoad {
     let topic = Connection::open(broker).create_topic(&format!("depth-{depth}"), 1);
@@ -277,61 +271,163 @@ fn waiting_share_consumers_get_each_new_record_once() {
     assert_eq!(share::run_tail(&load, &producer).unwrap().len(), 200);
 }
 
+/// The counts of a request with the profile `release` when its limits were set.
+struct Baseline {
+    what: &'static str,
+    instructions: f64,
+    allocations: f64,
+}
+
+impl Baseline {
+    /// Stops a node that has counted [`REQUESTS`], and allows a tenth more than the baseline.
+    fn is_met_by(&self, node: &mut Broker) -> bool {
+        let each = stop_and_read_counts(node).unwrap().per_request(REQUESTS);
+        let (what, ratio) = (self.what, each.instructions / self.instructions);
+        println!(
+            "note: {what}: {:.0} instructions ({ratio:.3} of the baseline), {:.1} allocations",
+            each.instructions, each.allocations
+        );
+        if each.allocations == 0.0 {
+            skip("only instructions are checked, because the binary has no symbols");
+        }
+        // A far lower count means that callgrind has missed the requests.
+        (0.1..1.1).contains(&ratio) && each.allocations < 1.1 * self.allocations
+    }
+}
+
+const fn baseline(what: &'static str, instructions: f64, allocations: f64) -> Baseline {
+    Baseline {
+        what,
+        instructions,
+        allocations,
+    }
+}
+
+const PRODUCE: Baseline = baseline("a Produce of 1 KiB", 6_280.0, 6.4);
+const SMALL_RECORDS: Baseline = baseline("a Produce of 200 small records", 67_700.0, 6.4);
+const PLAIN_FETCH: Baseline = baseline("a Fetch of 64 KiB", 10_270.0, 6.4);
+const SESSION_FETCH: Baseline = baseline("a Fetch of 64 KiB in a session", 22_040.0, 21.0);
+const COMMIT: Baseline = baseline("an OffsetCommit", 28_400.0, 100.0);
+const TLS_PRODUCE: Baseline = baseline("a Produce of 1 KiB over TLS", 12_570.0, 100.0);
+const TLS_FETCH: Baseline = baseline("a Fetch of 16 KiB over TLS", 92_800.0, 100.0);
+const LEADER: Baseline = baseline("the leader of a replicated Produce", 56_600.0, 200.0);
+const FOLLOWER: Baseline = baseline("the follower of a replicated Produce", 22_760.0, 200.0);
+
+fn produce_meets(baseline: &Baseline, broker: &mut Broker, load: &ProduceLoad) -> bool {
+    start_under_callgrind(broker);
+    count_second_run(&[broker], || produce::run(load).map(drop)).unwrap();
+    baseline.is_met_by(broker)
+}
+
+/// Counts fetches of the batches that `filled` writes in the same process.
+fn fetch_meets(
+    baseline: &Baseline,
+    broker: &mut Broker,
+    filled: &ProduceLoad,
+    fetch_bytes: i32,
+) -> bool {
+    start_under_callgrind(broker);
+    produce::run(filled).unwrap();
+    let mut load = fetch_load(filled, REQUESTS * fetch_bytes as u64);
+    (load.fetch_bytes, load.tls) = (fetch_bytes, filled.tls.clone());
+    count_second_run(&[broker], || consume::run(&load).map(drop)).unwrap();
+    baseline.is_met_by(broker)
+}
+
+/// Returns a stopped broker, and loads of small and of large batches for two of its topics.
+fn broker_with_loads(small: Batch) -> (Broker, [ProduceLoad; 2]) {
+    let mut broker = Broker::start();
+    let small = produce_load(&broker, small, 16);
+    let large = produce_load(&broker, Batch::new(BATCH, 16), 4);
+    broker.stop();
+    (broker, [small, large])
+}
+
 #[test]
 fn a_request_takes_few_instructions_and_allocations() {
     skip_unless_barnabas!();
-    let produced = |requests: u64| {
-        callgrind::count_executed(|broker| {
-            let mut load = produce_load(broker, Batch::new(1024, 1), 16);
-            load.requests = requests;
-            produce::run(&load).map(|_| ())
-        })
-        .unwrap()
-    };
-    let each = produced(5000).cost_beyond(produced(1000), 4000);
-    println!("{each:?} for a Produce of 1 KiB");
-    assert!((1.0..PRODUCE_ALLOCATIONS).contains(&each.allocations));
-    assert!((1.0..PRODUCE_INSTRUCTIONS).contains(&each.instructions));
+    let (mut broker, [small, large]) = broker_with_loads(Batch::new(1024, 1));
+    let first = produce_meets(&PRODUCE, &mut broker, &small);
+    assert!(fetch_meets(&PLAIN_FETCH, &mut broker, &large, 64 << 10) && first);
+}
 
-    let fetched = |mib: u64| {
-        callgrind::count_executed(|broker| {
-            let load = produce_load(broker, Batch::new(BATCH, 16), 4);
-            produce::run(&load)?;
-            let mut drain = fetch_load(&load, mib << 20);
-            drain.fetch_bytes = 64 << 10;
-            consume::run(&drain).map(|_| ())
-        })
-        .unwrap()
-    };
-    let each = fetched(320).cost_beyond(fetched(64), 256 * 16);
-    println!("{each:?} for a Fetch of 64 KiB");
-    assert!((1.0..FETCH_ALLOCATIONS).contains(&each.allocations));
-    assert!((1.0..FETCH_INSTRUCTIONS).contains(&each.instructions));
+#[test]
+fn a_batch_of_small_records_takes_few_instructions_and_allocations() {
+    skip_unless_barnabas!();
+    let (mut broker, [small, _]) = broker_with_loads(Batch::new(4096, 200));
+    assert!(produce_meets(&SMALL_RECORDS, &mut broker, &small));
+}
+
+#[test]
+fn a_request_over_tls_takes_few_instructions_and_allocations() {
+    skip_unless_barnabas!();
+    let (mut broker, mut loads) = broker_with_loads(Batch::new(1024, 1));
+    broker.use_tls("none");
+    for load in &mut loads {
+        load.tls = Some(tls_config(&broker.tls_directory()).unwrap());
+    }
+    let first = produce_meets(&TLS_PRODUCE, &mut broker, &loads[0]);
+    assert!(fetch_meets(&TLS_FETCH, &mut broker, &loads[1], 16 << 10) && first);
 }
 
 #[test]
 fn a_fetch_in_a_session_takes_few_instructions_and_allocations() {
     skip_unless_barnabas!();
-    let fetched = |requests: i32| {
-        callgrind::count_executed(|broker| {
-            let mut client = Connection::open(broker);
-            client.create_topic_with_leaders("t", 1);
-            client.produce("t", 1, &[&[0; 64 << 10]]);
-            let mut request = wire::fetch("t", 0);
-            for epoch in 0..requests {
-                request.session_epoch = epoch;
-                let response = client.call(12, &request);
-                assert_eq!((response.error_code, response.responses.len()), (0, 1));
-                request.session_id = response.session_id;
-            }
-            Ok(())
-        })
-        .unwrap()
+    let mut broker = Broker::prepare(&[]);
+    start_under_callgrind(&mut broker);
+    let mut client = Connection::open(&broker);
+    client.create_topic_with_leaders("t", 1);
+    client.produce("t", 1, &[&[0; 64 << 10]]);
+    let mut request = wire::fetch("t", 0).with_session_epoch(0);
+    let fetch = || {
+        for _ in 0..REQUESTS {
+            let response = client.call(12, &request);
+            assert_eq!((response.error_code, response.responses.len()), (0, 1));
+            request.session_id = response.session_id;
+            request.session_epoch += 1;
+        }
+        Ok(())
     };
-    let each = fetched(1500).cost_beyond(fetched(500), 1000);
-    println!("{each:?} for a Fetch of 64 KiB in a session");
-    assert!((1.0..SESSION_FETCH_ALLOCATIONS).contains(&each.allocations));
-    assert!((1.0..SESSION_FETCH_INSTRUCTIONS).contains(&each.instructions));
+    count_second_run(&[&broker], fetch).unwrap();
+    assert!(SESSION_FETCH.is_met_by(&mut broker));
+}
+
+#[test]
+fn an_offset_commit_takes_few_instructions_and_allocations() {
+    skip_unless_barnabas!();
+    let mut broker = Broker::prepare(&[]);
+    start_under_callgrind(&mut broker);
+    Connection::open(&broker).create_topic("t", 1);
+    let mut group = CommittingGroups::join(broker.port(), 1, "t").unwrap();
+    let commits = u32::try_from(REQUESTS).unwrap();
+    count_second_run(&[&broker], || group.commit_without_pause(commits).map(drop)).unwrap();
+    group.leave().unwrap();
+    assert!(COMMIT.is_met_by(&mut broker));
+}
+
+/// With one request in flight, the follower fetches each batch on its own.
+#[test]
+fn replication_takes_few_instructions_and_allocations() {
+    skip_unless_barnabas!();
+    let roles = [Roles::Broker, Roles::Broker, Roles::Controller];
+    let nodes = roles.map(|it| (BrokerKind::Barnabas, it));
+    let mut cluster = Cluster::prepare(&nodes, &[("broker.heartbeat.interval.ms", "2000")]);
+    cluster.start_nodes(&[3]);
+    for id in [1, 2] {
+        start_under_callgrind(cluster.node_mut(id));
+    }
+    cluster.create_topic_on("t", &[&[1, 2]], &[("min.insync.replicas", "2")]);
+    let topic = cluster.connect(1).call(12, &wire::metadata("t")).topics[0].topic_id;
+    let targets = vec![TopicIdPartition {
+        topic,
+        partition: 0,
+    }];
+    let mut load = ProduceLoad::new(cluster.node(1).port(), targets, Batch::new(1024, 1));
+    (load.acks, load.requests) = (-1, REQUESTS);
+    let replicas = [cluster.node(1), cluster.node(2)];
+    count_second_run(&replicas, || produce::run(&load).map(drop)).unwrap();
+    let first = FOLLOWER.is_met_by(cluster.node_mut(2));
+    assert!(LEADER.is_met_by(cluster.node_mut(1)) && first);
 }
 
 #[test]
