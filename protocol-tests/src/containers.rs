@@ -8,11 +8,12 @@ use std::sync::Once;
 use std::time::Duration;
 
 use crate::broker::{binary, is_barnabas_under_test};
+use crate::failure::{report_panics, set_up};
 use crate::installation::RUN_DIRECTORY;
-use crate::process::{Output, RunningProgram, run};
+use crate::process::{Output, RunningProgram, last_lines, run};
 use crate::skip;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const LIMIT: Duration = Duration::from_secs(180);
 
 /// Some modules of Testcontainers compare the tag with versions of `confluentinc/cp-kafka`, whose
 /// images run without ZooKeeper from 8.0.0 on.
@@ -31,7 +32,7 @@ pub fn image_under_test() -> Option<&'static str> {
         skip("no container engine runs");
         return None;
     }
-    MADE.call_once(make_image_once_in_a_run);
+    MADE.call_once(|| set_up(make_image_once_in_a_run));
     Some(IMAGE)
 }
 
@@ -81,7 +82,8 @@ impl Container {
     /// Starts a container with these options of `docker run`, the image and its arguments.
     #[track_caller]
     pub fn start(arguments: &[&str]) -> Self {
-        let output = docker(&[&["run", "--detach"], arguments].concat()).expect_success();
+        let arguments = [&["run", "--detach"], arguments].concat();
+        let output = set_up(|| docker(&arguments)).expect_success();
         Self {
             id: output.text().trim().to_owned(),
         }
@@ -102,7 +104,7 @@ impl Container {
     #[track_caller]
     pub fn wait_until_started(&self) {
         let started = |line: &str| line.contains("Kafka Server started");
-        self.log().wait_for_line(0, started, LIMIT);
+        set_up(|| self.log().wait_for_line(0, started, LIMIT));
     }
 
     /// Runs a command in the container.
@@ -121,16 +123,14 @@ impl Container {
 
 impl Drop for Container {
     fn drop(&mut self) {
-        if std::thread::panicking()
-            && let Ok(log) = Command::new("docker")
-                .args(["logs", "--tail=30", &self.id])
-                .output()
-        {
+        if let Ok(log) = Command::new("docker").args(["logs", &self.id]).output() {
             let log = [log.stdout, log.stderr].concat();
-            eprintln!(
-                "--- last output of a container ---\n{}---",
-                String::from_utf8_lossy(&log)
-            );
+            let log = String::from_utf8_lossy(&log);
+            report_panics(&log);
+            if std::thread::panicking() {
+                let last = last_lines(&Vec::from_iter(log.lines().map(str::to_owned)));
+                eprintln!("--- last output of a container ---\n{last}\n---");
+            }
         }
         // The container may have ended and removed itself.
         let _ = Command::new("docker")

@@ -7,7 +7,8 @@ use std::process::Command;
 use std::time::{Duration, UNIX_EPOCH};
 
 use protocol_tests::containers::image_under_test;
-use protocol_tests::process::{Output, RunningProgram, run};
+use protocol_tests::failure::set_up_failed;
+use protocol_tests::process::{RunningProgram, run};
 use protocol_tests::tools::tools_dir;
 use protocol_tests::wait::LIMIT;
 use protocol_tests::{certificates, java};
@@ -71,37 +72,22 @@ fn expect_containers(language: &str, count: usize, program: impl Fn() -> Command
         // Modules that find /.dockerenv would connect to the default gateway instead.
         .env("TESTCONTAINERS_HOST_OVERRIDE", "localhost")
         .env("TESTCONTAINERS_CONNECTION_MODE", "docker_host");
-    let has_read_all =
-        |text: &str| text.lines().filter(|it| it.contains(" read ")).count() == count;
-    let has_passed = |output: &Output| output.status.success() && has_read_all(&output.text());
-    let output = run_module(language, &mut command, has_passed)
-        .expect_success()
-        .text();
-    print!("{output}");
-    assert!(has_read_all(&output), "not {count} containers:\n{output}");
-}
-
-/// Runs a program that uses the module for this language, and again if it failed by a race within
-/// the module. Each module copies a start script into the running container, which runs the script
-/// as soon as the file exists. On a busy machine, the engine may not have written it by then
-/// (testcontainers-java, issue 11682). No image can prevent that.
-fn run_module(
-    language: &str,
-    command: &mut Command,
-    has_passed: impl Fn(&Output) -> bool,
-) -> Output {
-    const ATTEMPTS: usize = 3;
-    let mut attempt = 1;
-    loop {
-        let events = follow_ends_of_containers(language);
-        let output = run("the tests", command, b"", Duration::from_secs(240));
-        if has_passed(&output) || attempt == ATTEMPTS || !ran_unfinished_script(&events) {
-            return output;
-        }
-        let (events, output) = (events.output(), output.all_text());
-        eprintln!("attempt {attempt} ran an unfinished start script:\n{events}\n{output}");
-        attempt += 1;
+    let events = follow_ends_of_containers(language);
+    let output = run("the tests", &mut command, b"", Duration::from_secs(240));
+    let text = output.text();
+    print!("{text}");
+    let read = text.lines().filter(|it| it.contains(" read ")).count();
+    // Each module copies a start script into the running container, which runs the script as soon as
+    // the file exists. On a busy machine, the engine may not have written it by then
+    // (testcontainers-java, issue 11682). No image can prevent that.
+    if (!output.status.success() || read != count) && ran_unfinished_script(&events) {
+        let (events, errors) = (events.output(), output.stderr);
+        set_up_failed(format!(
+            "a start script was unfinished:\n{events}\n{errors}"
+        ));
     }
+    output.expect_success();
+    assert_eq!(read, count, "the containers whose records were read");
 }
 
 /// Prints `kill ID` for each signal to a container of this module, and `die ID STATUS` for its end.
