@@ -30,6 +30,7 @@ pub mod log_dirs;
 pub mod metrics;
 pub mod network;
 pub mod page;
+mod pauses;
 pub mod permission;
 pub mod ports;
 pub mod probes;

@@ -10,6 +10,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::failure::{report_panics, wait_ran_out};
+use crate::pauses::{PAUSES, Signals};
 use crate::permission::require_program;
 
 /// The time limit of a client or a tool that runs to its end.
@@ -19,6 +20,7 @@ pub(crate) const TOOL_LIMIT: Duration = Duration::from_secs(240);
 pub struct RunningProgram {
     name: String,
     pid: Pid,
+    signals: Signals,
     started: Instant,
     stdin: Option<ChildStdin>,
     state: Arc<SharedState>,
@@ -89,14 +91,20 @@ impl RunningProgram {
         collect_lines(child.stdout.take().expect("it is piped"), &printed);
         collect_lines(child.stderr.take().expect("it is piped"), &printed);
         let stdin = child.stdin.take();
-        let watcher = Arc::clone(&printed);
+        let signals = Signals::new(pid);
+        if std::env::var_os(PAUSES).is_some() {
+            signals.start_pauses();
+        }
+        let (watcher, watched) = (Arc::clone(&printed), signals.clone());
         thread::spawn(move || {
             let exit = child.wait().expect("a child can be waited for");
+            watched.mark_ended();
             watcher.update(|state| state.exit = Some(exit));
         });
         Self {
             name: name.to_owned(),
             pid,
+            signals,
             started,
             stdin,
             state: printed,
@@ -176,10 +184,7 @@ impl RunningProgram {
     }
 
     pub fn signal(&self, signal: Signal) {
-        if self.exit().is_none() {
-            // The program may end in this moment, which is no error.
-            let _ = kill(self.pid, signal);
-        }
+        self.signals.send(signal);
     }
 
     /// Writes a line to the standard input of the program.

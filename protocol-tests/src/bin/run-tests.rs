@@ -1,52 +1,57 @@
-//! The runner of `scripts/test`: `run-tests CARGO_MESSAGES RESULTS [quick | NAME...]`.
+//! The runner of `scripts/test`, for the test programs in a file with cargo's JSON messages.
 //!
-//! It runs the tests of the programs in the file with cargo's JSON messages: all that have no
-//! result yet, the quick ones, or those whose names contain one of the given words. It appends their
-//! results to the second file.
+//! `list` prints the tier and the name of the selected tests. `run` reads such lines, runs their
+//! tests, and appends the results to a file. The exit status is 0 even if tests have failed.
 
+use std::collections::HashSet;
 use std::path::Path;
 use std::process::ExitCode;
-use std::{env, fs};
+use std::{env, fs, io};
 
-use protocol_tests::runner;
+use protocol_tests::runner::{self, Job, Tier};
+
+const USAGE: &str =
+    "the arguments are CARGO_MESSAGES TABLE (list TIER,... [NAME...] | run RESULTS [REPEATS])";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
-    match run(&arguments) {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::FAILURE,
+    match execute(&Vec::from_iter(arguments.iter().map(String::as_str))) {
+        Ok(()) => ExitCode::SUCCESS,
         Err(message) => {
             eprintln!("run-tests: {message}");
-            ExitCode::from(2)
+            ExitCode::FAILURE
         }
     }
 }
 
-/// Returns whether no test has failed.
-fn run(arguments: &[String]) -> Result<bool, String> {
-    let [messages, results_file, words @ ..] = arguments else {
-        return Err("the arguments are CARGO_MESSAGES RESULTS [quick | NAME...]".to_owned());
+fn execute(arguments: &[&str]) -> Result<(), String> {
+    let [messages, table, command @ ..] = arguments else {
+        return Err(USAGE.to_owned());
     };
-    let messages = fs::read_to_string(messages).map_err(|error| format!("{messages}: {error}"))?;
-    let mut tests = runner::find_tests(&messages);
-    if words.is_empty() || words == ["quick"] {
-        if let Some(entry) = runner::unused_entries(&tests).first() {
-            return Err(format!("no test matches {entry} in src/runner/shares.rs"));
-        }
-        tests.retain(|test| words.is_empty() || runner::is_quick(test));
-        let results = fs::read_to_string(results_file).unwrap_or_default();
-        let finished = runner::finished_tests(&results);
-        tests.retain(|test| !finished.contains(test.name.as_str()));
-    } else {
-        let is_unknown = |word: &&String| !tests.iter().any(|test| test.name.contains(*word));
-        if let Some(word) = words.iter().find(is_unknown) {
-            return Err(format!("the name of no test contains {word}"));
-        }
-        tests.retain(|test| words.iter().any(|word| test.name.contains(word)));
+    let read = |file| fs::read_to_string(file).map_err(|error| format!("{file}: {error}"));
+    let jobs = runner::assign(&read(table)?, runner::find_tests(&read(messages)?));
+    let jobs = jobs.map_err(|error| format!("{table}: {error}"))?;
+    match command {
+        ["list", tiers, words @ ..] => list(&jobs, tiers, words),
+        ["run", file] => run(jobs, file, None),
+        ["run", file, repeats] => run(jobs, file, Some(repeats.parse().map_err(|_| USAGE)?)),
+        _ => Err(USAGE.to_owned()),
     }
-    let mut results = runner::run_all(tests);
+}
+
+fn list(jobs: &[Job], tiers: &str, words: &[&str]) -> Result<(), String> {
+    let tiers: Result<Vec<_>, _> = tiers.split(',').map(Tier::parse).collect();
+    for job in runner::select(jobs, &tiers?, words)? {
+        println!("{} {}", job.tier.name(), job.test.name);
+    }
+    Ok(())
+}
+
+fn run(mut jobs: Vec<Job>, file: &str, repeats: Option<usize>) -> Result<(), String> {
+    let selection = io::read_to_string(io::stdin()).map_err(|error| error.to_string())?;
+    let names: HashSet<_> = selection.split_whitespace().collect();
+    jobs.retain(|job| names.contains(job.test.name.as_str()));
+    let mut results = runner::run_all(&jobs, repeats);
     runner::print_slowest(&mut results);
-    runner::write_results(&results, Path::new(results_file))
-        .map_err(|error| format!("{results_file}: {error}"))?;
-    Ok(!results.iter().any(|result| result.has_failed()))
+    runner::write_results(&results, Path::new(file)).map_err(|error| format!("{file}: {error}"))
 }

@@ -5,18 +5,20 @@
 //! and counts the skipped ones.
 //!
 //! - `programs`: finds the test programs that cargo has built, and their tests.
-//! - `shares`: the share of the machine that each test gets, and the order of the starts.
+//! - `tiers`: the tier of each test, its share of the machine, and the order of the starts.
 //! - `schedule`: decides which test starts next.
 //! - `execution`: runs one test, and the pool that runs all.
+//! - `retry`: decides which failed tests run once more.
 //! - `report`: prints the results.
 
 mod execution;
 mod programs;
 mod report;
+mod retry;
 mod schedule;
-mod shares;
+mod tiers;
 
 pub use execution::run_all;
 pub use programs::{Test, find_tests};
-pub use report::{finished_tests, print_slowest, write_results};
-pub use shares::{is_quick, unused_entries};
+pub use report::{print_slowest, write_results};
+pub use tiers::{Job, Tier, assign, select};

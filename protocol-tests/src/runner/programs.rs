@@ -30,9 +30,9 @@ fn tests_of(artifact: &Value) -> Vec<Test> {
     let text = |value: &Value| value.as_str().expect("cargo writes a string").to_owned();
     let target = text(&artifact["target"]["name"]);
     let program = match target.as_str() {
-        "barnabas" => "unit",
         "protocol_tests" => "harness",
-        other => other,
+        name if artifact["target"]["kind"][0] == "test" => name,
+        _ => "unit",
     };
     let executable = PathBuf::from(text(&artifact["executable"]));
     let manifest = text(&artifact["manifest_path"]);
@@ -52,4 +52,16 @@ fn tests_of(artifact: &Value) -> Vec<Test> {
         directory: directory.to_owned(),
     };
     paths.map(test).collect()
+}
+
+#[cfg(test)]
+impl Test {
+    pub(super) fn named(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            path: String::new(),
+            executable: PathBuf::new(),
+            directory: PathBuf::new(),
+        }
+    }
 }

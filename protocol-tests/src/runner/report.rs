@@ -1,13 +1,12 @@
 //! Prints the results of tests.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 use std::time::Duration;
 
-use super::schedule::Share;
+use super::tiers::Job;
 
 const SLOWEST_SHOWN: usize = 20;
 
@@ -18,17 +17,18 @@ const EXCERPT_WIDTH: usize = 240;
 /// Begins each line of an excerpt in the file of results.
 const INDENT: &str = "    ";
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Passed,
+    /// The test has passed in its second run. The output is that of the first.
+    Unsteady,
     Failed,
     /// The test could not run, for this reason.
     Skipped(String),
 }
 
 pub struct TestResult {
-    pub(super) name: String,
-    pub(super) share: Share,
+    pub(super) job: Job,
     pub(super) outcome: Outcome,
     pub(super) wall: Duration,
     /// The CPU time of the test and of the programs that it has started, without containers.
@@ -37,15 +37,16 @@ pub struct TestResult {
 }
 
 impl TestResult {
-    pub fn has_failed(&self) -> bool {
+    pub(super) fn has_failed(&self) -> bool {
         self.outcome == Outcome::Failed
     }
 
     /// Prints one line, and then the output of a failed test or the notes of another one.
     pub(super) fn print(&self) {
-        println!("{:7} {} {}", self.outcome.word(), self.times(), self.name);
+        let name = &self.job.test.name;
+        println!("{:7} {} {name}", self.outcome.word(), self.times());
         // In the other programs, such lines come from expected panics and from tests of the notes.
-        let has_notes = self.name.starts_with("protocol::");
+        let has_notes = name.starts_with("protocol::");
         let is_shown = |line: &&str| self.has_failed() || has_notes && line.starts_with("note: ");
         for line in self.output.lines().filter(is_shown) {
             println!("    {line}");
@@ -73,6 +74,7 @@ impl Outcome {
     fn word(&self) -> &'static str {
         match self {
             Self::Passed => "passed",
+            Self::Unsteady => "unsteady",
             Self::Failed => "failed",
             Self::Skipped(_) => "skipped",
         }
@@ -83,62 +85,61 @@ pub fn print_slowest(results: &mut [TestResult]) {
     results.sort_by_key(|result| Reverse(result.wall));
     println!("\n=== the slowest tests");
     for result in results.iter().take(SLOWEST_SHOWN) {
-        let share = match result.share {
-            Share::None => "waits",
-            Share::OneCore => "one core",
-            Share::WholeMachine => "alone",
-        };
-        println!("{} {share:8}  {}", result.times(), result.name);
+        let (share, name) = (result.job.share.name(), &result.job.test.name);
+        println!("{} {share:5}  {name}", result.times());
     }
     let cpu: Duration = results.iter().map(|result| result.cpu).sum();
     println!("All tests took {} s of CPU time.", cpu.as_secs());
 }
 
 /// Appends a line for each test to the file from which `scripts/test` makes its summary: `passed`,
-/// `failed` or `skipped`, a colon, the name, and the reason of a skipped test. An indented excerpt of
-/// its output follows the line of a failed test.
+/// `unsteady`, `failed` or `skipped`, a colon, the name, and the reason of a skipped test. An indented
+/// excerpt of its output follows the line of an unsteady or failed test.
 pub fn write_results(results: &[TestResult], file: &Path) -> io::Result<()> {
-    let line = |result: &TestResult| match &result.outcome {
-        Outcome::Skipped(reason) => format!("skipped: {}: {reason}\n", result.name),
-        Outcome::Failed => format!("failed: {}\n{}", result.name, result.excerpt()),
-        Outcome::Passed => format!("passed: {}\n", result.name),
+    let line = |result: &TestResult| {
+        let head = format!("{}: {}", result.outcome.word(), result.job.test.name);
+        match &result.outcome {
+            Outcome::Skipped(reason) => format!("{head}: {reason}\n"),
+            Outcome::Failed | Outcome::Unsteady => format!("{head}\n{}", result.excerpt()),
+            Outcome::Passed => format!("{head}\n"),
+        }
     };
     let lines: String = results.iter().map(line).collect();
     let mut file = File::options().append(true).create(true).open(file)?;
     file.write_all(lines.as_bytes())
 }
 
-/// The names in the lines that [`write_results`] has written.
-pub fn finished_tests(results: &str) -> BTreeSet<&str> {
-    let lines = results.lines().filter(|line| !line.starts_with(INDENT));
-    lines.filter_map(|line| line.split(": ").nth(1)).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::runner::schedule::Share;
+    use crate::runner::{Test, Tier};
+
+    impl TestResult {
+        pub(in crate::runner) fn of(tier: Tier, outcome: Outcome, output: &str) -> Self {
+            let (test, share) = (Test::named("a"), Share::OneCore);
+            Self {
+                job: Job { test, tier, share },
+                outcome,
+                wall: Duration::ZERO,
+                cpu: Duration::ZERO,
+                output: output.to_owned(),
+            }
+        }
+    }
 
     #[test]
-    fn every_outcome_counts_as_finished_and_a_failure_keeps_its_panic() {
-        let result = |(name, outcome): (&str, Outcome)| TestResult {
-            name: name.to_owned(),
-            share: Share::OneCore,
-            outcome,
-            wall: Duration::ZERO,
-            cpu: Duration::ZERO,
-            output: "before\nthread panicked at x\npassed: a::e\n".to_owned(),
-        };
-        let skipped = Outcome::Skipped("a::d: no disk".to_owned());
-        let results = [
-            ("a::a", Outcome::Passed),
-            ("a::b", Outcome::Failed),
-            ("a::c", skipped),
-        ];
+    fn every_outcome_has_a_line_and_a_failure_keeps_its_panic() {
+        let output = "before\nthread panicked at x\npassed: b\n";
+        let skipped = Outcome::Skipped("no disk".to_owned());
+        let outcomes = [Outcome::Passed, Outcome::Unsteady, Outcome::Failed, skipped];
+        let results = outcomes.map(|it| TestResult::of(Tier::Second, it, output));
         let file = tempfile::NamedTempFile::new().unwrap();
-        write_results(&results.map(result), file.path()).unwrap();
-        let text = std::fs::read_to_string(file.path()).unwrap();
-        assert_eq!(finished_tests(&text), ["a::a", "a::b", "a::c"].into());
-        let failure = "failed: a::b\n    thread panicked at x\n    passed: a::e\nskipped";
-        assert!(text.contains(failure), "{text}");
+        write_results(&results, file.path()).unwrap();
+        let panic = "    thread panicked at x\n    passed: b\n";
+        assert_eq!(
+            std::fs::read_to_string(file.path()).unwrap(),
+            format!("passed: a\nunsteady: a\n{panic}failed: a\n{panic}skipped: a: no disk\n")
+        );
     }
 }

@@ -10,6 +10,22 @@ pub(super) enum Share {
     WholeMachine,
 }
 
+impl Share {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::None => "waits",
+            Self::OneCore => "core",
+            Self::WholeMachine => "alone",
+        }
+    }
+
+    pub(super) fn parse(name: &str) -> Result<Self, String> {
+        let all = [Self::None, Self::OneCore, Self::WholeMachine];
+        let share = all.into_iter().find(|it| it.name() == name);
+        share.ok_or_else(|| format!("{name} is no share"))
+    }
+}
+
 /// Tests that wait still start processes, so their number has a limit too.
 const WAITING_TESTS_PER_CORE: usize = 2;
 

@@ -179,7 +179,6 @@ fn a_throttled_move_outlasts_kills_and_logs_its_progress() {
 }
 
 #[test]
-#[ignore = "a measurement for a quiet machine, see docs/reassignment.md"]
 fn measured_moves_take_the_time_that_their_rate_implies() {
     let mut misses = Vec::new();
     for (other, paths) in [(Barnabas, &[(1, 2)][..]), (ApacheKafka, &[(1, 2), (2, 1)])] {
@@ -201,7 +200,6 @@ fn measured_moves_take_the_time_that_their_rate_implies() {
 }
 
 #[test]
-#[ignore = "a measurement for a quiet machine, see docs/reassignment.md"]
 fn measured_moves_at_most_double_the_p99_of_other_producers() {
     const FAST_RATE: u64 = 5_000_000;
     let cluster = Cluster::start_three_brokers(PATIENT);

@@ -92,6 +92,12 @@ fn expire_one_of_each(dev: &DevCluster) -> [Duration; 2] {
 }
 
 #[test]
+fn a_transaction_records_and_offsets_expire() {
+    skip_unless_barnabas!();
+    expire_one_of_each(&DevCluster::start(3));
+}
+
+#[test]
 fn a_week_passes_in_under_a_second() {
     skip_unless_barnabas!();
     let times = expire_one_of_each(&DevCluster::start(3));

@@ -166,7 +166,6 @@ fn the_stored_directory_of_each_release_starts_here() {
 }
 
 #[test]
-#[ignore = "scripts/test-kafka-releases runs it with each release"]
 fn a_used_directory_starts_here_and_goes_back() {
     skip_unless_barnabas!();
     let (mut broker, release) = (prepare(), live_release());

@@ -16,6 +16,36 @@ use protocol_tests::{Broker, skip_unless_barnabas};
 use serde_json::json;
 use tempfile::TempDir;
 
+/// A replacement for cargo, which prints its arguments and the variables set for tests.
+const CARGO: &str = r#"#!/bin/sh
+echo "cargo $*"
+env | grep -E '^(BARNABAS_(CRASH|CLUSTER|FUZZ)|PROTOCOL_TESTS)_'
+case $* in
+  *--no-run*) cat artifacts ;;
+  build*--release*) echo '{"executable":"release/barnabas"}' ;;
+  build*) echo '{"executable":"debug/barnabas"}' ;;
+  test*) echo 'test result: ok. 3 passed; 0 failed' ;;
+esac
+"#;
+
+/// A test program with the options and the output of libtest.
+const TEST_PROGRAM: &str = r#"#!/bin/sh
+case $1$2 in
+  --list)
+    printf '%s: test\n' a::passes b::fails b::exits b::skips c::upgrades::pass \
+      c::requests_stay_within_their_cost_limits c::killed_nodes_lose_no_record \
+      c::mutated_requests_do_no_harm::mutated
+    exit ;;
+  *fails) echo 'the cause'; exit 101 ;;
+  *exits) exit 0 ;;
+  *skips) echo 'this test is skipped: no disk' >&2 ;;
+esac
+echo "note: $2 has $BARNABAS_BIN${PROTOCOL_TESTS_PAUSES:+ and pauses}"
+echo 'test result: ok. 1 passed; 0 failed'
+"#;
+
+const TIERS: &str = "first core protocol::a\nsecond core protocol::b\nrelease core protocol::c\n";
+
 struct ScriptsCopy {
     directory: TempDir,
 }
@@ -28,17 +58,27 @@ impl ScriptsCopy {
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let mut cp = Command::new("cp");
         cp.arg("-r");
-        cp.args(["scripts", "ruff.toml", "eslint.config.js"].map(|name| source.join(name)));
+        cp.args(["scripts", ".ci", "ruff.toml", "eslint.config.js"].map(|name| source.join(name)));
         cp.arg(copy.directory.path());
         run("cp", &mut cp, b"", Duration::from_secs(10)).expect_success();
-        copy.write_executable("scripts/install-test-tools", "#!/bin/sh\n");
-        copy.write_executable("bin/docker", "#!/bin/sh\n");
-        // This replacement for cargo prints its arguments and the variables set for tests.
         copy.write_executable(
-            "bin/cargo",
-            "#!/bin/sh\necho \"cargo $*\"\nenv | grep -E '^(BARNABAS_(CRASH|CLUSTER|FUZZ)|PROTOCOL_TESTS)_'\n\
-             [ \"$1\" != test ] || echo 'test result: ok. 3 passed; 0 failed'\n",
+            "scripts/install-test-tools",
+            "#!/bin/sh\necho installs \"$@\"\n",
         );
+        copy.write_executable("bin/docker", "#!/bin/sh\n");
+        copy.write_executable("release/barnabas", "");
+        copy.write_executable("program", TEST_PROGRAM);
+        copy.write_executable("protocol-tests/tiers.txt", TIERS);
+        let root = copy.directory.path();
+        let runner = json!({"executable": env!("CARGO_BIN_EXE_run-tests")});
+        let program = json!({
+            "executable": root.join("program"),
+            "manifest_path": root.join("Cargo.toml"),
+            "profile": {"test": true},
+            "target": {"name": "protocol", "kind": ["test"]},
+        });
+        copy.write_executable("artifacts", &format!("{runner}\n{program}\n"));
+        copy.write_executable("bin/cargo", CARGO);
         let built = copy.directory.path().join("target/dist");
         fs::create_dir_all(&built).unwrap();
         for program in [
@@ -73,6 +113,14 @@ impl ScriptsCopy {
         command.args(words).env("PATH", path);
         command.env("BARNABAS_TEST_TOOLS", tools_dir());
         command.env("CARGO_TARGET_DIR", directory.join("target"));
+        for variable in [
+            "CI",
+            "BARNABAS_BIN",
+            "BARNABAS_EARLIER_BIN",
+            "PROTOCOL_TESTS_RECORD",
+        ] {
+            command.env_remove(variable);
+        }
         run(line, &mut command, b"", Duration::from_secs(120))
     }
 }
@@ -128,11 +176,15 @@ fn scripts_accept_their_documented_options() {
         ("test --help", 0, "scripts/test quick"),
         ("test protocol --help", 0, "scripts/test quick"),
         ("test protocol a -- --nocapture", 0, "--test protocol a --"),
-        ("test a -- --nocapture", 0, "--no-fail-fast a --"),
+        ("test a -- --nocapture", 0, "barnabas --test protocol a --"),
+        ("test protocol a -- --ignored b", 0, "protocol a -- b"),
+        ("test --list", 0, "passes\nsecond protocol::b::exits\n"),
+        ("test --repeat a", 2, "needs a number"),
+        ("test release new-seeds", 0, "\n4 passed, 0 failed"),
         ("test a protocol", 2, "would select all"),
         ("test protocol ", 2, "a name is empty"),
         ("test quick a", 2, "no further arguments"),
-        ("test --test some_test", 0, "3 passed, 0 failed"),
+        ("test --test protocol", 0, "3 passed, 0 failed"),
         ("kafka-tool --help", 0, "BOOTSTRAP_SERVER="),
     ] {
         let output = copy.run(line);
@@ -142,41 +194,30 @@ fn scripts_accept_their_documented_options() {
     }
 }
 
-/// A test program with the options and the output of libtest.
-const TEST_PROGRAM: &str = r#"#!/bin/sh
-case $1$2 in
-  --list) printf '%s: test\n' a::passes a::fails a::exits b::skips; exit ;;
-  *fails) echo 'the cause'; exit 101 ;;
-  *exits) exit 0 ;;
-  *skips) echo 'this test is skipped: no disk' >&2 ;;
-esac
-echo 'test result: ok. 1 passed; 0 failed'
-"#;
-
 #[test]
 fn the_test_script_counts_passed_failed_and_skipped_tests() {
     skip_unless_barnabas!();
     let copy = ScriptsCopy::new();
-    copy.write_executable("program", TEST_PROGRAM);
-    let root = copy.directory.path();
-    let runner = json!({"executable": env!("CARGO_BIN_EXE_run-tests")});
-    let program = json!({
-        "executable": root.join("program"),
-        "manifest_path": root.join("Cargo.toml"),
-        "profile": {"test": true},
-        "target": {"name": "protocol"},
-    });
-    let cargo = format!("#!/bin/sh\n[ $1 != build ] || printf '%s\\n' '{runner}' '{program}'\n");
-    copy.write_executable("bin/cargo", &cargo);
+    // The linters run in the background, and their failures count too.
+    copy.write_executable("scripts/lint", "#!/bin/sh\n[ $1 != rust ]\n");
     for (line, exit, end) in [
-        ("test protocol passes", 0, "\n1 passed, 0 failed\n"),
         (
-            "test passes b::",
+            "test",
+            0,
+            "left out: 3 of the second tier\n1 passed, 0 failed\n",
+        ),
+        (
+            "test passes skips",
             0,
             "\nskipped: protocol::b::skips: no disk\n1 passed, 0 failed, 1 skipped\n",
         ),
         ("test protocol", 1, "\n1 passed, 2 failed, 1 skipped\n"),
         ("test passes misspelled", 1, "\n0 passed, 1 failed\n"),
+        ("test fails", 1, "the cause\n0 passed, 1 failed\n"),
+        ("test --repeat 3 passes", 0, "\n3 passed, 0 failed\n"),
+        ("test quick", 1, "\n1 passed, 1 failed\n"),
+        ("test all", 1, "\n6 passed, 3 failed, 1 skipped\n"),
+        ("../.ci/run", 1, "\n6 passed, 4 failed\n"),
     ] {
         let output = copy.run(line);
         let all = output.all_text();
@@ -184,44 +225,36 @@ fn the_test_script_counts_passed_failed_and_skipped_tests() {
         assert!(output.text().ends_with(end), "{line}: {all}");
         assert!(all.contains("s  the build"), "{line}: {all}");
     }
-    assert!(copy.run("test fails").text().contains("the cause"));
-
-    // The linters run in the background, and their failures count too.
-    let cargo = format!("{cargo}[ \"$1\" != clippy ]\n");
-    copy.write_executable("bin/cargo", &cargo);
-    let output = copy.run("test quick").text();
-    assert!(output.contains("\nfailed: clippy"), "{output}");
-    assert!(!output.contains("\nfailed: formatting"), "{output}");
 }
 
 #[test]
-fn the_unit_tests_are_built_while_the_protocol_tests_run() {
+fn each_tier_gets_its_binary_and_the_first_installs_nothing() {
     skip_unless_barnabas!();
     let copy = ScriptsCopy::new();
-    let root = copy.directory.path();
-    copy.write_executable("scripts/lint", "#!/bin/sh\n");
-    let runner = "#!/bin/sh\ntouch started\necho \"passed: $3\" >>\"$2\"\n\
-                  echo \"runs '$3' with $(grep -c unit-program \"$1\") unit programs\"\n";
-    copy.write_executable("run-tests", runner);
-    let runner = json!({"executable": root.join("run-tests")});
-    for (status, end) in [
-        (0, "\n10 passed, 0 failed\n"),
-        (
-            1,
-            "\nfailed: the build of the unit tests\n9 passed, 1 failed\n",
-        ),
+    for (line, installs, words) in [
+        ("test", false, "passes has debug/barnabas"),
+        ("test --repeat 1", false, "barnabas and pauses"),
+        ("test skips", true, "skips has debug/barnabas"),
+        ("test upgrades", true, "pass has release/barnabas"),
+        ("test release pass", true, "installs earlier-release"),
     ] {
-        let cargo = format!(
-            "#!/bin/sh\n[ $1 != build ] || echo '{runner}'\n[ $1 = test ] || exit 0\n\
-             timeout 60 sh -c 'until rm started; do sleep 0.05; done' || exit\n\
-             echo unit-program\nexit {status}\n"
-        );
-        copy.write_executable("bin/cargo", &cargo);
-        let output = copy.run("test").text();
-        assert!(output.ends_with(end), "{output}");
-        assert!(output.contains("runs 'protocol::' with 0 unit"), "{output}");
-        assert_eq!(output.contains("runs '' with 1 unit"), status == 0);
+        let output = copy.run(line).expect_success().text();
+        assert!(output.contains(words), "{line}: {output}");
+        assert_eq!(output.contains("installs"), installs, "{line}: {output}");
     }
+}
+
+#[test]
+fn the_tools_can_be_listed_without_being_installed() {
+    let directory = tempfile::tempdir().unwrap();
+    let tools = directory.path().join("tools");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/install-test-tools");
+    let mut command = Command::new(script);
+    command.arg("--list").env("BARNABAS_TEST_TOOLS", &tools);
+    let list = run("the script", &mut command, b"", Duration::from_secs(120));
+    let list = list.expect_success().text();
+    assert!(list.contains("/tools/go: the Go clients"), "{list}");
+    assert!(!tools.exists());
 }
 
 #[test]

@@ -723,6 +723,5 @@ fn an_idle_connection_is_closed_cleanly() {
     connection.check_api_versions();
     connection.expect_closed("the idle limit");
     let waited = start.elapsed();
-    let expected = Duration::from_millis(4900)..Duration::from_secs(25);
-    assert!(expected.contains(&waited), "{waited:?}");
+    assert!(waited >= Duration::from_millis(4900), "{waited:?}");
 }

@@ -54,7 +54,6 @@ fn three_nodes_of_kafka_4_4_move_and_return() {
 }
 
 #[test]
-#[ignore = "starts Apache Kafka 24 times, and measures time"]
 fn changes_of_the_metadata_pause_briefly_in_each_kind_of_cluster() {
     skip_unless_barnabas!();
     let separate = [[Roles::Broker; 3], [Roles::Controller; 3]].concat();

@@ -24,7 +24,6 @@ fn static_voters_of_kafka_4_1_are_replaced_together() {
 }
 
 #[test]
-#[ignore = "starts Apache Kafka 18 times"]
 fn the_other_kinds_of_quorums_are_replaced_together() {
     skip_unless_barnabas!();
     replace_together(Discovery::InitialControllers);
@@ -34,7 +33,6 @@ fn the_other_kinds_of_quorums_are_replaced_together() {
 }
 
 #[test]
-#[ignore = "starts Apache Kafka about 15 times"]
 fn killed_controllers_return_as_either_kind() {
     skip_unless_barnabas!();
     KafkaRelease::V4_4.select();
