@@ -15,6 +15,7 @@ use super::report::{Outcome, TestResult};
 use super::retry::retry;
 use super::schedule::{Schedule, Share};
 use super::tiers::{Job, Tier};
+use crate::bench::measure::allow_many_files;
 use crate::failure::has_program_panicked;
 use crate::installation::RUN_DIRECTORY;
 use crate::pauses::{PAUSES, Signals};
@@ -42,6 +43,8 @@ struct Run<'a> {
 /// Runs the tests, and prints the result of each when it ends. With `repeats`, each test runs so
 /// many times while its processes are paused, and every failure is final.
 pub fn run_all(jobs: &[Job], repeats: Option<usize>) -> Vec<TestResult> {
+    // Some tests after the first tier open a thousand connections.
+    allow_many_files().expect("a soft limit can be raised to the hard one");
     let directory = tempfile::tempdir().expect("a temporary directory");
     let run = Run {
         directory: directory.path(),

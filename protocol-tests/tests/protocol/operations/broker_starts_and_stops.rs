@@ -420,9 +420,10 @@ fn assert_fails_with(output: &Output, message: &str) {
     assert!(printed.contains(message), "{message} is not in:\n{printed}");
 }
 
-/// Whether a line is an error, or another warning than that of every first start.
+/// Whether a line is an error, or another warning than those of a first start and of `ulimit -n`.
 fn is_fault(line: &str) -> bool {
-    line.contains("ERROR") || (line.contains("WARN") && !line.contains("formatted an empty"))
+    let is_expected = line.contains("formatted an empty") || line.contains("open files is low");
+    line.contains("ERROR") || (line.contains("WARN") && !is_expected)
 }
 
 fn start_command(config: &str) -> Command {
