@@ -5,14 +5,13 @@ use std::io::Write as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
+use flate2::read::GzDecoder;
 use kafka_protocol::messages::AlterReplicaLogDirsRequest;
 use kafka_protocol::messages::alter_replica_log_dirs_request::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic,
 };
 
-use crate::process::run;
 use crate::wire::{Connection, str_bytes, topic_name};
 use crate::{Broker, skip};
 
@@ -29,9 +28,9 @@ pub fn prepare_with_kafka_data(name: &str, settings: &[(&str, &str)]) -> Broker 
 pub fn extract_to_log_dir(archive: &Path, broker: &Broker) {
     let log_dir = broker.log_dir();
     fs::create_dir(&log_dir).expect("the log directory is new");
-    let mut tar = Command::new("tar");
-    tar.args(["xzf", utf8(archive), "-C", utf8(&log_dir)]);
-    run("tar", &mut tar, b"", Duration::from_secs(60)).expect_success();
+    let file = fs::File::open(archive).expect("the archive exists");
+    let unpacked = tar::Archive::new(GzDecoder::new(file)).unpack(&log_dir);
+    unpacked.expect("the archive is intact");
 }
 
 /// Returns a stopped broker with the log directories `data`, which also has the metadata, and `other`.
@@ -212,6 +211,7 @@ fn run_as_root(words: &[&str]) {
 
 /// Runs a command as root, with sudo if necessary.
 fn succeeds_as_root(words: &[&str]) -> bool {
+    crate::permission::require_foreign(words[0]);
     let is_root = fs::metadata("/proc/self").unwrap().uid() == 0;
     let words = match is_root {
         true => words.to_vec(),

@@ -9,9 +9,11 @@ use std::process::Command;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use nix::sys::stat::Mode;
+use nix::unistd::mkfifo;
 
 use crate::Broker;
-use crate::process::{RunningProgram, run};
+use crate::process::RunningProgram;
 use crate::wait::poll;
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -70,7 +72,7 @@ impl HeldFile {
     pub fn hold(path: PathBuf) -> Self {
         let content = fs::read(&path).expect("the file exists");
         fs::remove_file(&path).unwrap();
-        run("mkfifo", Command::new("mkfifo").arg(&path), b"", LIMIT).expect_success();
+        mkfifo(&path, Mode::S_IRUSR | Mode::S_IWUSR).expect("the file system has pipes");
         Self { path, content }
     }
 
