@@ -76,7 +76,7 @@ func main() {
 		kafkaGoMember(bootstrap, os.Args[3], os.Args[4])
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
 	switch task {
 	case "write":
@@ -260,4 +260,11 @@ func same[T comparable](got, wanted T, what string) {
 func fail(what string) {
 	fmt.Fprintln(os.Stderr, what)
 	os.Exit(1)
+}
+
+// sessionTimeout returns the session timeout of a group member, which src/timeouts.rs sets.
+func sessionTimeout() time.Duration {
+	timeout, err := time.ParseDuration(os.Getenv("SESSION_TIMEOUT_MS") + "ms")
+	check(err, "SESSION_TIMEOUT_MS")
+	return timeout
 }

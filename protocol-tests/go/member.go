@@ -39,7 +39,7 @@ func member(bootstrap, topic, group, strategy string) {
 		kgo.ConsumerGroup(group),
 		kgo.ConsumeTopics(topic),
 		kgo.Balancers(balancers...),
-		kgo.SessionTimeout(6*time.Second),
+		kgo.SessionTimeout(sessionTimeout()),
 		kgo.HeartbeatInterval(500*time.Millisecond),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.DisableAutoCommit(),

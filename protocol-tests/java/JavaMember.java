@@ -52,7 +52,7 @@ public class JavaMember {
             newProtocol |= option.equals("group.protocol=consumer");
         }
         if (!newProtocol) {
-            settings.put("session.timeout.ms", 6000);
+            settings.put("session.timeout.ms", System.getenv("SESSION_TIMEOUT_MS"));
             settings.put("heartbeat.interval.ms", 500);
         }
         AtomicBoolean stop = new AtomicBoolean();

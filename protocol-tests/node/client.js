@@ -46,13 +46,13 @@ async function main(bootstrap) {
     clientId: "kafkajs",
     brokers: [bootstrap],
     logLevel: logLevel.NOTHING,
-    connectionTimeout: 30000,
+    connectionTimeout: 60000,
     ...tls,
   });
   const admin = kafka.admin();
   await admin.connect();
   const topics = Object.keys(CODECS).map((codec) => ({ topic: `kafkajs-${codec}`, numPartitions: 2 }));
-  assert.strictEqual(await admin.createTopics({ topics, waitForLeaders: true, timeout: 30000 }), true);
+  assert.strictEqual(await admin.createTopics({ topics, waitForLeaders: true, timeout: 60000 }), true);
   for (const [codec, compression] of Object.entries(CODECS)) {
     const topic = `kafkajs-${codec}`;
     // Some of the codecs use an idempotent producer.

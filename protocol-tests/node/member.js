@@ -17,7 +17,7 @@ async function main() {
     clientId: "kafkajs",
     brokers: [bootstrap],
     logLevel: logLevel.NOTHING,
-    connectionTimeout: 30000,
+    connectionTimeout: 60000,
     ...tls,
     retry: { initialRetryTime: 50, maxRetryTime: 500, retries: 100 },
   });

@@ -49,7 +49,7 @@ async function withContainer(definition, use) {
 
 function client(container, port, options = {}) {
   const brokers = [`${container.getHost()}:${container.getMappedPort(port)}`];
-  return new Kafka({ brokers, logLevel: logLevel.ERROR, connectionTimeout: 30000, ...options });
+  return new Kafka({ brokers, logLevel: logLevel.ERROR, connectionTimeout: 60000, ...options });
 }
 
 async function writeAndRead(kafka, topic) {

@@ -6,7 +6,7 @@ const assert = require("node:assert/strict");
 
 const [bootstrap, name] = process.argv.slice(2);
 const retry = { initialRetryTime: 50, maxRetryTime: 500, retries: 100 };
-const kafka = new Kafka({ brokers: [bootstrap], logLevel: logLevel.NOTHING, connectionTimeout: 30000, retry });
+const kafka = new Kafka({ brokers: [bootstrap], logLevel: logLevel.NOTHING, connectionTimeout: 60000, retry });
 const fenced = { type: "INVALID_PRODUCER_EPOCH" };
 
 async function start(transactionalId, transactionTimeout = 60000) {

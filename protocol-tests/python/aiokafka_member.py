@@ -7,7 +7,7 @@ from aiokafka import AIOKafkaConsumer, ConsumerRebalanceListener
 from aiokafka.errors import KafkaError
 
 import tls
-from member import EventPrinter
+from member import SESSION_TIMEOUT_MS, EventPrinter
 
 BOOTSTRAP, TOPIC, GROUP = sys.argv[1:4]
 
@@ -31,7 +31,7 @@ async def main():
         group_id=GROUP,
         auto_offset_reset="earliest",
         enable_auto_commit=False,
-        session_timeout_ms=6000,
+        session_timeout_ms=SESSION_TIMEOUT_MS,
         heartbeat_interval_ms=500,
         max_poll_records=20,
     )

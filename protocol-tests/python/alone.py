@@ -12,6 +12,8 @@ import sys
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
+from limits import LIMIT_S
+
 SIOCSIFFLAGS = 0x8914
 IFF_UP = 1
 
@@ -31,7 +33,7 @@ def main():
 
         producer = Producer({"bootstrap.servers": "localhost:9092"})
         producer.produce("alone", b"a record")
-        if producer.flush(30):
+        if producer.flush(LIMIT_S):
             sys.exit("the record was not delivered")
         consumer = Consumer({"bootstrap.servers": "localhost:9092", "group.id": "unused"})
         consumer.assign([TopicPartition("alone", 0, OFFSET_BEGINNING)])

@@ -14,6 +14,7 @@ import threading
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from limits import LIMIT_S
 from numbered import PARTITIONS, value
 
 BOOTSTRAP, CODEC = sys.argv[1:3]
@@ -87,7 +88,7 @@ def main():
             one.fill(min(sum(other.sent) for other in producers) + LEAD)
             one.producer.poll(0.005)
     for one in producers:
-        left = one.producer.flush(100)
+        left = one.producer.flush(LIMIT_S)
         if left:
             sys.exit(f"{left} records to {one.topic} were not delivered")
         for partition, records in enumerate(one.sent):

@@ -11,6 +11,8 @@ import time
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from limits import LIMIT_S
+
 BOOTSTRAP, TASK = sys.argv[1:3]
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 TRIMMED = TopicPartition("trimmed", 0)
@@ -66,11 +68,11 @@ def batches(codec, later):
                     headers=[("h", b"1"), ("h", None), ("h", b"\xff\x00")],
                     timestamp=START + later + step * 400 + n,
                 )
-            assert to.flush(30) == 0
+            assert to.flush(LIMIT_S) == 0
     # The last segment is never compacted.
     last = producer()
     last.produce(topic, partition=0, key=b"end", value=b"end", timestamp=START + later + 500_000)
-    assert last.flush(30) == 0
+    assert last.flush(LIMIT_S) == 0
 
 
 def transactions():
@@ -89,7 +91,7 @@ def transactions():
                     value=f"value {step} {number} {n}".encode(),
                     timestamp=START + step * 400,
                 )
-            assert writer.flush(30) == 0
+            assert writer.flush(LIMIT_S) == 0
         for number, writer in enumerate(writers):
             if (step + number) % 3 == 1:
                 writer.abort_transaction(30)
@@ -100,7 +102,7 @@ def transactions():
         # These timestamps are later than those of the transaction markers, which are the current time.
         at = int(time.time() * 1000) + 1_800_000 + n * 10_000
         last.produce(topic, partition=0, key=b"end", value=f"end {n}".encode(), timestamp=at)
-        assert last.flush(30) == 0
+        assert last.flush(LIMIT_S) == 0
 
 
 def trimmed(admin, later):
@@ -109,7 +111,7 @@ def trimmed(admin, later):
         for n in range(8):
             at = START + later + n * 500
             plain.produce(TRIMMED.topic, f"{codec} {n} {later}".encode(), b"k", 0, timestamp=at)
-        assert plain.flush(30) == 0
+        assert plain.flush(LIMIT_S) == 0
     offset = 9 if later == 0 else 21
     cut = TopicPartition(TRIMMED.topic, 0, offset)
     for future in admin.delete_records([cut]).values():

@@ -5,7 +5,7 @@ import sys
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 import tls
-from member import EventPrinter
+from member import SESSION_TIMEOUT_MS, EventPrinter
 
 BOOTSTRAP, TOPIC, GROUP, *OPTIONS = sys.argv[1:]
 
@@ -17,7 +17,7 @@ def main():
         "group.id": GROUP,
         "auto.offset.reset": "earliest",
         "enable.auto.commit": False,
-        "session.timeout.ms": 6000,
+        "session.timeout.ms": SESSION_TIMEOUT_MS,
         "heartbeat.interval.ms": 500,
         # The broker restarts quickly.
         "reconnect.backoff.max.ms": 200,

@@ -14,6 +14,8 @@ import sys
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from limits import LIMIT_S
+
 COMMON = {"bootstrap.servers": sys.argv[1], "client.id": "shop"}
 
 
@@ -29,7 +31,7 @@ def send(producer, topic):
     errors = []
     producer.list_topics(topic)
     producer.produce(topic, topic, partition=0, on_delivery=lambda error, _: errors.append(error))
-    assert producer.flush(60) == 0
+    assert producer.flush(LIMIT_S) == 0
     if errors[0]:
         raise KafkaException(errors[0])
 

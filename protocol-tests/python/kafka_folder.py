@@ -21,6 +21,8 @@ from confluent_kafka import (
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic, OffsetSpec
 from kafka.admin import KafkaAdminClient
 
+from limits import LIMIT_S
+
 BOOTSTRAP, MODE, FILE = sys.argv[1:4]
 APPENDED = "appended" in sys.argv[4:]
 
@@ -129,7 +131,7 @@ def check(expected):
     admin = AdminClient({"bootstrap.servers": BOOTSTRAP})
     expect("cluster id", admin.describe_cluster().result().cluster_id, expected["cluster_id"])
     topics = {topic["name"]: topic for topic in expected["topics"]}
-    names = set(admin.list_topics(timeout=60).topics)
+    names = set(admin.list_topics(timeout=LIMIT_S).topics)
     expect("topics", names, set(topics) | ({"made-here"} if APPENDED else set()))
     described = admin.describe_topics(TopicCollection(list(topics)))
     for name, future in described.items():
@@ -236,7 +238,7 @@ def append():
     for topic, partition in GROWN:
         for _, timestamp, key, value in appended(0):
             producer.produce(topic, value, key, partition, timestamp=timestamp)
-    left = producer.flush(20)
+    left = producer.flush(LIMIT_S)
     expect("records not delivered", left, 0)
     group, topic, partition, offset = COMMITTED
     consumer = Consumer({"bootstrap.servers": BOOTSTRAP, "group.id": group})

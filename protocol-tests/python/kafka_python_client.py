@@ -18,6 +18,7 @@ from kafka.admin import (
 from kafka.errors import TopicAlreadyExistsError, UnknownTopicOrPartitionError
 
 import tls
+from limits import LIMIT_S
 from story import CODECS, FIRST_TIME, RECORDS, compare, records, same
 
 BOOTSTRAP, TASK = sys.argv[1:3]
@@ -50,7 +51,7 @@ def write(codec, topic):
     sent = [
         producer.send(topic, value, key, [header], 0, timestamp) for key, value, header, timestamp in records(topic)
     ]
-    producer.flush(30)
+    producer.flush(LIMIT_S)
     got = [future.get(30) for future in sent]
     same([one.offset for one in got], list(range(RECORDS)), topic, "offsets of deliveries")
     producer.close()

@@ -6,7 +6,7 @@ from kafka import ConsumerRebalanceListener, KafkaConsumer, OffsetAndMetadata
 from kafka.errors import KafkaError
 
 import tls
-from member import EventPrinter, subscribe_kafka_python
+from member import SESSION_TIMEOUT_MS, EventPrinter, subscribe_kafka_python
 
 BOOTSTRAP, TOPIC, GROUP = sys.argv[1:4]
 
@@ -41,7 +41,7 @@ def main():
         group_id=GROUP,
         auto_offset_reset="earliest",
         enable_auto_commit=False,
-        session_timeout_ms=6000,
+        session_timeout_ms=SESSION_TIMEOUT_MS,
         heartbeat_interval_ms=500,
         max_poll_records=20,
     )

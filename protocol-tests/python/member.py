@@ -10,9 +10,12 @@ note ...
 A line on standard input stops the member.
 """
 
+import os
 import sys
 import threading
 import time
+
+SESSION_TIMEOUT_MS = int(os.environ["SESSION_TIMEOUT_MS"])
 
 
 def subscribe_kafka_python(consumer, topic, listener):

@@ -5,7 +5,9 @@ import urllib.request
 
 from prometheus_client.parser import text_string_to_metric_families
 
-answer = urllib.request.urlopen(sys.argv[1], timeout=20)
+from limits import LIMIT_S
+
+answer = urllib.request.urlopen(sys.argv[1], timeout=LIMIT_S)
 if not answer.headers["Content-Type"].startswith("text/plain; version=0.0.4"):
     sys.exit(f"this is {answer.headers['Content-Type']}")
 for family in text_string_to_metric_families(answer.read().decode()):

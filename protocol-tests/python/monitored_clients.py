@@ -9,6 +9,8 @@ import time
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from limits import LIMIT_S
+
 BOOTSTRAP, ROLE, TOPIC, *ARGUMENTS = sys.argv[1:]
 VALUE = b"x" * 1000
 DAY_MS = 86_400_000
@@ -20,7 +22,7 @@ def write(first_ms, step_ms, *counts):
     for partition, count in enumerate(counts):
         for offset in range(int(count)):
             producer.produce(TOPIC, VALUE, partition=partition, timestamp=int(first_ms) + offset * int(step_ms))
-    assert producer.flush(60) == 0
+    assert producer.flush(LIMIT_S) == 0
 
 
 def transactional_producer(name):
@@ -33,7 +35,7 @@ def transactional_producer(name):
 def begin_with_old_record(producer):
     producer.begin_transaction()
     producer.produce(TOPIC, VALUE, partition=0, timestamp=int(time.time() * 1000) - DAY_MS)
-    assert producer.flush(60) == 0
+    assert producer.flush(LIMIT_S) == 0
 
 
 def transactions(count=None):

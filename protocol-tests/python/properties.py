@@ -18,6 +18,8 @@ from confluent_kafka import (
 )
 from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
 
+from limits import LIMIT_S
+
 BOOTSTRAP, TASK = sys.argv[1:3]
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 PARTITIONS = 3
@@ -108,7 +110,7 @@ def write(topic, codec, idempotent):
                 on_delivery=lambda error, message, number=number: reports.append((error, message, number)),
             )
             producer.poll(0)
-    left = producer.flush(60)
+    left = producer.flush(LIMIT_S)
     same(left, 0, topic, "messages which were not delivered")
     same(len(reports), PARTITIONS * PER_PARTITION, topic, "delivery reports")
     for error, message, number in reports:
@@ -148,7 +150,7 @@ def read(consumer, topics):
 
 def until_ends(consumer, partitions):
     ended = set()
-    deadline = time.monotonic() + 60
+    deadline = time.monotonic() + LIMIT_S
     while len(ended) < partitions:
         if time.monotonic() > deadline:
             sys.exit(f"no end of {partitions} partitions in a minute, {sorted(ended)} have ended")
@@ -167,14 +169,14 @@ def look_up(consumer, topic):
     for partition in range(PARTITIONS):
         where = f"{topic}-{partition}"
         times = [timestamp for _, _, _, timestamp in records(topic, partition)]
-        watermarks = consumer.get_watermark_offsets(TopicPartition(topic, partition), timeout=20)
+        watermarks = consumer.get_watermark_offsets(TopicPartition(topic, partition), timeout=LIMIT_S)
         same(watermarks, (0, PER_PARTITION), where, "watermarks")
 
         asked = [0, FIRST_TIME, times[0], times[-1], max(times), max(times) + 1]
         asked += [times[number] + step for number in (1, 50, 51, 199, 398) for step in (-1, 0, 1)]
         for wanted in asked:
             expected = next((offset for offset, at in enumerate(times) if at >= wanted), -1)
-            found = consumer.offsets_for_times([TopicPartition(topic, partition, wanted)], timeout=20)
+            found = consumer.offsets_for_times([TopicPartition(topic, partition, wanted)], timeout=LIMIT_S)
             same(found[0].error, None, where, f"the error of offsets_for_times({wanted})")
             same(found[0].offset, expected, where, f"offsets_for_times({wanted})")
 
@@ -192,7 +194,7 @@ def write_append_time():
     producer = Producer({"bootstrap.servers": BOOTSTRAP})
     for number in range(10):
         producer.produce("append-time", f"{before}", timestamp=1000 + number)
-    same(producer.flush(30), 0, "append-time", "messages which were not delivered")
+    same(producer.flush(LIMIT_S), 0, "append-time", "messages which were not delivered")
 
 
 def read_append_time(consumer):

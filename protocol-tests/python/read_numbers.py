@@ -8,6 +8,7 @@ import time
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
 
+from limits import LIMIT_S
 from numbered import PARTITIONS, number_of
 
 BOOTSTRAP, TOPICS = sys.argv[1], sys.argv[2:]
@@ -27,7 +28,7 @@ def main():
     consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for topic, partition in partitions])
     ended = set()
     lines = []
-    deadline = time.monotonic() + 90
+    deadline = time.monotonic() + LIMIT_S
     while len(ended) < len(partitions):
         if time.monotonic() > deadline:
             sys.exit(f"only {sorted(ended)} were read to their end")

@@ -22,6 +22,7 @@ from confluent_kafka import (
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic, OffsetSpec
 from kafka.admin import KafkaAdminClient
 
+from limits import LIMIT_S
 from story import CODECS, FIRST_TIME, records
 from wire import Connection, batch, record
 
@@ -61,7 +62,7 @@ def send(topic, rows, codec="none", idempotent=False):
     producer = Producer(CLIENT | settings)
     for key, value, headers, timestamp in rows:
         producer.produce(topic, value, key, 0, headers=headers, timestamp=timestamp)
-    if producer.flush(20):
+    if producer.flush(LIMIT_S):
         sys.exit(f"{topic}: not everything was delivered")
 
 
@@ -130,7 +131,7 @@ def send_again(topic):
 
 def print_all():
     print("cluster", admin.describe_cluster().result().cluster_id)
-    topics = admin.list_topics(timeout=20).topics
+    topics = admin.list_topics(timeout=LIMIT_S).topics
     described = admin.describe_topics(TopicCollection(sorted(topics)))
     for name, future in described.items():
         topic = future.result()

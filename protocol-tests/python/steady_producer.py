@@ -10,6 +10,7 @@ import threading
 from confluent_kafka import Producer
 
 import tls
+from limits import LIMIT_S
 
 BOOTSTRAP, TOPIC, PARTITIONS = sys.argv[1], sys.argv[2], int(sys.argv[3])
 stop = threading.Event()
@@ -43,6 +44,6 @@ while not is_last:
         producer.produce(TOPIC, value=str(number), partition=number % PARTITIONS, on_delivery=delivered)
         number += 1
     producer.poll(0)
-left = producer.flush(60)
+left = producer.flush(LIMIT_S)
 assert left == 0 and not failures, (left, failures[:3])
 print("delivered", number)

@@ -11,6 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 from confluent_kafka import Consumer, Producer
 from testcontainers.community.kafka import KafkaContainer
 
+from limits import LIMIT_S
+
 IMAGE = sys.argv[1]
 RECORDS = 100
 
@@ -29,11 +31,11 @@ def write_and_read(bootstrap, topic):
     producer = Producer({"bootstrap.servers": bootstrap})
     for value in expected:
         producer.produce(topic, value)
-    assert producer.flush(30) == 0, "records remain in the producer"
+    assert producer.flush(LIMIT_S) == 0, "records remain in the producer"
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "readers", "auto.offset.reset": "earliest"})
     consumer.subscribe([topic])
     read = []
-    deadline = time.monotonic() + 30
+    deadline = time.monotonic() + LIMIT_S
     while len(read) < RECORDS and time.monotonic() < deadline:
         message = consumer.poll(0.1)
         if message is not None and not message.error():

@@ -13,6 +13,8 @@ import sys
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
+from limits import LIMIT_S
+
 BOOTSTRAP, NAME = sys.argv[1:]
 
 
@@ -28,7 +30,7 @@ def start(transactional_id, timeout_ms=60_000):
 def begin(producer, value):
     producer.begin_transaction()
     producer.produce(NAME, value, partition=0)
-    assert producer.flush(60) == 0
+    assert producer.flush(LIMIT_S) == 0
     return producer
 
 

@@ -5,6 +5,7 @@ import struct
 import time
 
 import crc32c_table
+from limits import LIMIT_S
 
 NONE, GZIP, SNAPPY, LZ4, ZSTD = range(5)
 
@@ -63,7 +64,7 @@ def batch(
 class Connection:
     def __init__(self, bootstrap):
         host, port = bootstrap.split(":")
-        self.socket = socket.create_connection((host, int(port)), timeout=30)
+        self.socket = socket.create_connection((host, int(port)), timeout=LIMIT_S)
         self.number = 0
 
     def send(self, key, version, body):

@@ -13,7 +13,7 @@ use crate::log_dirs::utf8;
 pub use crate::ports::free_port;
 use crate::process::{RunningProgram, last_lines};
 use crate::tools::tool_class;
-use crate::{KafkaRelease, certificates, java};
+use crate::{KafkaRelease, certificates, java, timeouts};
 
 /// The time limit for a start or a stop: several Java virtual machines may start on a busy machine.
 const LIMIT: Duration = Duration::from_secs(150);
@@ -82,6 +82,8 @@ pub struct Broker {
     port: u16,
     pub(crate) controller_port: u16,
     settings: Vec<(String, String)>,
+    /// The options that apply unless the test sets them.
+    timeouts: &'static [(&'static str, &'static str)],
     variables: Vec<(String, String)>,
     arguments: Vec<String>,
     /// The environment variables by which clients find their settings for TLS.
@@ -139,6 +141,7 @@ impl Broker {
                 .iter()
                 .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
                 .collect(),
+            timeouts: timeouts::node_options(),
             variables: Vec::new(),
             arguments: Vec::new(),
             client_variables: Vec::new(),
@@ -164,6 +167,7 @@ impl Broker {
     pub fn set_properties(&mut self, text: &str) {
         self.cluster_properties = Some(text.to_owned());
         self.settings.clear();
+        self.timeouts = &[];
     }
 
     /// From the next start on, the clients need TLS. `client_auth` is the value of `ssl.client.auth`;
@@ -244,7 +248,13 @@ impl Broker {
     /// Writes `server.properties`, as each start does, and returns its path.
     pub fn write_properties(&self) -> PathBuf {
         let config = self.directory.path().join("server.properties");
-        fs::write(&config, self.properties()).expect("the directory can be written to");
+        let mut text = self.properties();
+        for (key, value) in self.timeouts {
+            if !text.contains(&format!("\n{key}=")) {
+                text += &format!("{key}={value}\n");
+            }
+        }
+        fs::write(&config, text).expect("the directory can be written to");
         config
     }
 
@@ -313,7 +323,8 @@ impl Broker {
         .expect_success();
     }
 
-    fn properties(&self) -> String {
+    /// The text of `server.properties` without the timeouts of the harness.
+    pub(crate) fn properties(&self) -> String {
         let of_cluster = self.cluster_properties.clone();
         let mut text = of_cluster.unwrap_or_else(|| self.single_node_properties());
         for (key, value) in &self.settings {

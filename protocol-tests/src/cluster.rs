@@ -2,7 +2,8 @@
 //! kills, freezes and restarts.
 //!
 //! Nodes have the ids 1, 2, 3 and so on. Each is a [`Broker`], so the helpers for clients and tools
-//! accept it. All options but roles, listeners and voters have Kafka's defaults unless a test sets them.
+//! accept it. All options but roles, listeners, voters and [timeouts](crate::timeouts) have Kafka's
+//! defaults unless a test sets them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
@@ -30,17 +31,12 @@ use crate::{Broker, BrokerKind, KafkaRelease, certificates};
 /// How long a node has for a response before it counts as unreachable.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(10);
 
-/// The option with which the active controller stays the same although a node stalls. Kafka's
-/// default is two seconds.
-pub const STEADY_QUORUM: (&str, &str) = ("controller.quorum.fetch.timeout.ms", "6000");
-
 /// Options with which a lost node is noticed within seconds, but one that only stalls is kept, and
 /// with which the first group starts quickly.
 pub const QUICK_FAILOVER: &[(&str, &str)] = &[
     ("broker.session.timeout.ms", "6000"),
     ("broker.heartbeat.interval.ms", "500"),
     ("replica.lag.time.max.ms", "6000"),
-    STEADY_QUORUM,
     ("offsets.topic.num.partitions", "3"),
     ("group.initial.rebalance.delay.ms", "0"),
 ];

@@ -49,6 +49,7 @@ pub fn program(file: &str, arguments: &[&str]) -> Command {
     let release = KafkaRelease::selected();
     let classes = compiled_programs(release, file);
     let mut command = quick_machine(release, TOOL_LOGGING, &["-Xmx256m"], Some(&classes));
+    command.envs(crate::timeouts::client_variables());
     let class = Path::new(file).file_stem().expect("the name of a file");
     command.arg(class).args(arguments);
     command

@@ -52,6 +52,7 @@ pub mod storage;
 pub mod streams;
 pub mod telemetry;
 pub mod text;
+pub mod timeouts;
 pub mod tool_comparison;
 pub mod tool_steps;
 pub mod tools;

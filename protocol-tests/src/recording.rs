@@ -30,10 +30,10 @@ impl Key {
         Self(checksum(&[&self.0.to_be_bytes(), data.as_ref()].concat()))
     }
 
-    /// Adds the options with which these nodes start, apart from their ports and directories.
+    /// Adds the options that the test gives these nodes, apart from their ports and directories.
     pub fn with_options(self, nodes: &[&Broker]) -> Self {
         nodes.iter().fold(self, |key, node| {
-            let mut text = fs::read_to_string(node.write_properties()).expect("it was written");
+            let mut text = node.properties();
             for node in nodes {
                 text = text.replace(utf8(node.directory()), "DIRECTORY");
                 text = text.replace(&node.bootstrap(), "BROKER");

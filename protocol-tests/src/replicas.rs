@@ -13,7 +13,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::records::RecordBatchDecoder;
 
 use crate::BrokerKind;
-use crate::cluster::{Cluster, Roles, STEADY_QUORUM};
+use crate::cluster::{Cluster, Roles};
 use crate::wire::{
     Connection, commit_request, fetch, group_id, list_offsets, produce, str_bytes, topic_name,
 };
@@ -28,7 +28,6 @@ pub const UNCLEAN: &[(&str, &str)] = &[("unclean.leader.election.enable", "true"
 pub const PATIENT: &[(&str, &str)] = &[
     ("broker.session.timeout.ms", "600000"),
     ("replica.lag.time.max.ms", "600000"),
-    STEADY_QUORUM,
 ];
 
 /// What one broker has stored of a partition.

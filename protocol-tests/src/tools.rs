@@ -9,7 +9,7 @@ pub use crate::java::java;
 use crate::log_dirs::utf8;
 pub(crate) use crate::process::TOOL_LIMIT as LIMIT;
 use crate::process::{Output, RunningProgram, run};
-use crate::{Broker, KafkaRelease, java};
+use crate::{Broker, KafkaRelease, java, timeouts};
 
 const CLASSES: &str = include_str!("../../scripts/stock-tools/classes.txt");
 
@@ -53,6 +53,7 @@ fn python_command(script: &str, bootstrap: &str, arguments: &[&str]) -> Command 
         .arg(client_source_dir("python").join(script))
         .arg(bootstrap)
         .args(arguments)
+        .envs(timeouts::client_variables())
         .env("PYTHONDONTWRITEBYTECODE", "1");
     command
 }
@@ -85,6 +86,7 @@ fn client_source_dir(language: &str) -> PathBuf {
 
 fn go_command(broker: &Broker, arguments: &[&str]) -> Command {
     let mut command = Command::new(tools_dir().join("go/client"));
+    command.envs(timeouts::client_variables());
     command.arg(broker.bootstrap()).args(arguments);
     with_tls(&mut command, broker);
     command

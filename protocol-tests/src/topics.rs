@@ -11,6 +11,7 @@ use kafka_protocol::messages::{
     CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest,
 };
 
+use crate::timeouts::REQUEST_MS;
 use crate::wire::{Connection, create_topics, str_bytes, topic_name};
 
 /// Resource types (ConfigResource.Type).
@@ -92,7 +93,7 @@ pub fn alter_options(
 pub fn delete_topic(client: &mut Connection, topic: &str) {
     let request = DeleteTopicsRequest::default()
         .with_topic_names(vec![topic_name(topic)])
-        .with_timeout_ms(20_000);
+        .with_timeout_ms(REQUEST_MS);
     let response = client.call(5, &request);
     assert_eq!(response.responses[0].error_code, 0, "{topic}");
 }
@@ -113,5 +114,5 @@ pub fn delete_records_request(topic: &str, offset: i64) -> DeleteRecordsRequest 
         .with_partitions(vec![partition]);
     DeleteRecordsRequest::default()
         .with_topics(vec![topic])
-        .with_timeout_ms(20_000)
+        .with_timeout_ms(REQUEST_MS)
 }

@@ -23,7 +23,8 @@ use kafka_protocol::records::{
 };
 use uuid::Uuid;
 
-use crate::wait::poll;
+use crate::timeouts::REQUEST_MS;
+use crate::wait::{LIMIT, poll};
 use crate::{Broker, BrokerKind};
 
 /// UNKNOWN_TOPIC_OR_PARTITION, LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER.
@@ -31,9 +32,6 @@ const NOT_YET: [i16; 3] = [3, 5, 6];
 
 /// The client id in the header of every request.
 const NAME: &str = "protocol-tests";
-
-/// The time limit for a response.
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// A wait time or timeout in a request that never ends within the time limit for a response.
 pub const FOR_EVER_MS: i32 = 600_000;
@@ -408,7 +406,7 @@ pub fn create_topics(topic: &str, partitions: i32) -> CreateTopicsRequest {
         .with_replication_factor(1);
     CreateTopicsRequest::default()
         .with_topics(vec![topic])
-        .with_timeout_ms(10_000)
+        .with_timeout_ms(REQUEST_MS)
 }
 
 pub fn produce(topic: &str, acks: i16, values: &[&[u8]]) -> ProduceRequest {
@@ -420,7 +418,7 @@ pub fn produce(topic: &str, acks: i16, values: &[&[u8]]) -> ProduceRequest {
         .with_partition_data(vec![partition]);
     ProduceRequest::default()
         .with_acks(acks)
-        .with_timeout_ms(10_000)
+        .with_timeout_ms(REQUEST_MS)
         .with_topic_data(vec![topic])
 }
 

@@ -249,6 +249,7 @@ impl Contestant {
             true => BrokerKind::ApacheKafka,
             false => BrokerKind::Barnabas,
         };
+        crate::timeouts::keep_default_timeouts();
         let mut cluster = Cluster::prepare(
             &vec![(kind, Roles::Both); nodes],
             self.kind.broker_settings(),

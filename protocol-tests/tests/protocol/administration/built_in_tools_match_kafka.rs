@@ -15,6 +15,7 @@ use protocol_tests::group_steps::{self, groups, start_reader, topics_with_record
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::recording::{Key, Recording};
 use protocol_tests::stock::{StockTools, ToolCall, calls, mask_after, step};
+use protocol_tests::timeouts::keep_default_timeouts;
 use protocol_tests::tool_steps::{
     config_steps, consume_steps, mask, offset_steps, produce, produce_steps, topic_steps, topics,
 };
@@ -104,6 +105,7 @@ fn offsets_and_api_versions_are_listed_as_with_kafkas_tools() {
 #[test]
 fn options_are_described_and_changed_as_with_kafka_configs() {
     skip_unless_barnabas!();
+    keep_default_timeouts();
     let mut steps = vec![
         topics("--create --topic ta --partitions 2"),
         topics("--create --topic tb"),

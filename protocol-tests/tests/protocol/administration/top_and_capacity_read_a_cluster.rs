@@ -11,7 +11,7 @@ use protocol_tests::Broker;
 use protocol_tests::acls::{self, ALLOW_EVERYONE, AUTHORIZER, acl};
 use protocol_tests::broker::binary;
 use protocol_tests::built_in_tools::run_built_in_tool;
-use protocol_tests::cluster::{Cluster, STEADY_QUORUM};
+use protocol_tests::cluster::Cluster;
 use protocol_tests::group_steps::SETTINGS;
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::tools::{run_python_script, start_python_script};
@@ -73,8 +73,7 @@ fn is_in(value: &Value, range: Range<f64>) -> bool {
 
 #[test]
 fn a_known_load_is_measured_once_although_it_has_three_replicas() {
-    let cluster =
-        Cluster::start_combined(3, &[STEADY_QUORUM, ("offsets.topic.num.partitions", "3")]);
+    let cluster = Cluster::start_combined(3, &[("offsets.topic.num.partitions", "3")]);
     cluster.create_topic("orders", 4, 3, &[("retention.ms", "86400000")]);
     cluster.create_topic("idle", 1, 1, &[]);
     let load = start_python_script("known_load.py", cluster.any_broker(), &["orders"]);

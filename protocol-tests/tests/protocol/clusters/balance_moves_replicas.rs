@@ -12,7 +12,7 @@ use nix::sys::signal::Signal;
 use protocol_tests::BrokerKind;
 use protocol_tests::broker::{binary, without_kafka_variables};
 use protocol_tests::checked_load::CheckedLoad;
-use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles, STEADY_QUORUM};
+use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::process::RunningProgram;
 use protocol_tests::tools::run_tool;
@@ -173,7 +173,6 @@ fn clients_see_no_error_while_brokers_are_added_and_drained() {
     let mut cluster = prepare(
         &roles,
         &[
-            STEADY_QUORUM,
             ("offsets.topic.num.partitions", "3"),
             ("group.initial.rebalance.delay.ms", "0"),
             ("broker.session.timeout.ms", "60000"),

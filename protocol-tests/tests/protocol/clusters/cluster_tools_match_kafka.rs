@@ -6,6 +6,7 @@ use kafka_protocol::messages::DescribeClusterRequest;
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::recording::assert_same_as_kafka;
 use protocol_tests::stock::{ToolCall, calls, mask_after, mask_broker, step};
+use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::tool_comparison::{ToolSession, tools_key};
 use protocol_tests::tools::start_stock_tool;
 use protocol_tests::transcript::Transcript;
@@ -106,7 +107,7 @@ fn replica_verification_finds_equal_replicas() {
 }
 
 fn prepare(kind: BrokerKind) -> Cluster {
-    Cluster::prepare(&[(kind, Roles::Both); 3], &[])
+    Cluster::prepare(&[(kind, Roles::Both); 3], &[SHORT_SESSION])
 }
 
 fn start(kind: BrokerKind) -> Cluster {

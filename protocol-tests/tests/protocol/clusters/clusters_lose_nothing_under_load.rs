@@ -2,7 +2,7 @@
 //! `protocol_tests::checked_load` describes the load and what is checked afterwards.
 
 use protocol_tests::checked_load::{CheckedLoad, TOPICS};
-use protocol_tests::cluster::{Cluster, PartitionState, QUICK_FAILOVER, Roles, STEADY_QUORUM};
+use protocol_tests::cluster::{Cluster, PartitionState, QUICK_FAILOVER, Roles};
 use protocol_tests::network::Network;
 use protocol_tests::wire::{Connection, produce};
 use protocol_tests::{BrokerKind, SeededRandom};
@@ -47,7 +47,7 @@ fn killed_nodes_lose_no_record() {
 
 #[test]
 fn a_rolling_restart_causes_no_error_in_applications() {
-    let mut cluster = Cluster::start_combined(3, &[STEADY_QUORUM]);
+    let mut cluster = Cluster::start_combined(3, &[]);
     let load = CheckedLoad::start(&cluster);
     for id in cluster.ids() {
         load.wait_until_in_sync(&cluster);

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use protocol_tests::acls::{self, NODE_PRINCIPAL};
 use protocol_tests::checked_load::CheckedLoad;
-use protocol_tests::cluster::{Cluster, Roles, STEADY_QUORUM};
+use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::health::{HttpServer, assert_fails_with, health_of};
 use protocol_tests::replicas::PATIENT;
 use protocol_tests::slow_disk::{HeldCalls, HeldFile};
+use protocol_tests::timeouts::{SHORT_SESSION, keep_default_timeouts};
 use protocol_tests::wire::str_bytes;
 use protocol_tests::{BrokerKind, skip_unless_barnabas};
 
@@ -35,7 +36,7 @@ fn assert_cannot_stop(http: &HttpServer, reason: &str) -> String {
 #[test]
 fn a_gated_rolling_restart_causes_no_error() {
     skip_unless_barnabas!();
-    let mut cluster = prepare(&[Roles::Both; 3], &[STEADY_QUORUM, MINIMUM_2[0]]);
+    let mut cluster = prepare(&[Roles::Both; 3], &[SHORT_SESSION, MINIMUM_2[0]]);
     let http = enable_http(&mut cluster);
     cluster.start_all();
     let load = CheckedLoad::start(&cluster);
@@ -67,6 +68,7 @@ fn a_gated_rolling_restart_causes_no_error() {
 #[test]
 fn the_survivor_of_three_nodes_is_live_but_not_ready() {
     skip_unless_barnabas!();
+    keep_default_timeouts();
     let mut cluster = prepare(&[Roles::Both; 3], &[]);
     let http = enable_http(&mut cluster);
     cluster.launch(&[1]);

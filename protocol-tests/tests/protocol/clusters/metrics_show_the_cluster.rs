@@ -3,6 +3,7 @@
 use kafka_protocol::records::Record;
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::metrics::{MetricsEndpoint, Scrape};
+use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::wire::{encode_batch, now_ms, record};
 use protocol_tests::{BrokerKind, skip_unless_barnabas, topics};
 
@@ -161,7 +162,7 @@ fn the_controller_names_a_partition_without_a_leader() {
 #[test]
 fn the_survivor_shows_whether_one_node_is_dead_or_two() {
     skip_unless_barnabas!();
-    let mut cluster = Cluster::prepare(&[(BrokerKind::Barnabas, Roles::Both); 3], &[]);
+    let mut cluster = Cluster::prepare(&[(BrokerKind::Barnabas, Roles::Both); 3], &[SHORT_SESSION]);
     let endpoints = Endpoints::start(&mut cluster);
     let active = cluster.active_controller();
     let (first, second) = (active % 3 + 1, (active + 1) % 3 + 1);

@@ -4,12 +4,13 @@
 use bytes::Bytes;
 use kafka_protocol::records::RecordBatchDecoder;
 use protocol_tests::BrokerKind::{self, ApacheKafka, Barnabas};
-use protocol_tests::cluster::{Cluster, Roles, STEADY_QUORUM};
+use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::log_dirs::{paths_in, with_suffix};
 use protocol_tests::replicas::UNCLEAN;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::stock::{calls, run_steps};
-use protocol_tests::topics::delete_records;
+use protocol_tests::timeouts::SHORT_SESSION;
+use protocol_tests::topics::delete_records_request;
 use protocol_tests::wire::Connection;
 
 const OFFSETS: &str = "__consumer_offsets";
@@ -41,7 +42,7 @@ fn a_barnabas_broker_outlasts_the_loss_of_kafka_controllers() {
 /// A broker of Apache Kafka exits when it reads a batch with several.
 #[test]
 fn concurrent_changes_share_the_timestamp_of_their_metadata_batch() {
-    let cluster = Cluster::start_combined(3, &[STEADY_QUORUM]);
+    let cluster = Cluster::start_combined(3, &[SHORT_SESSION]);
     let node = cluster.node(cluster.active_controller());
     std::thread::scope(|scope| {
         for client in 0..8 {
@@ -71,7 +72,7 @@ fn outlast_lost_controllers(controllers: BrokerKind, broker: BrokerKind) {
     let mut nodes = vec![(controllers, Roles::Controller); 3];
     nodes.extend([(Barnabas, Roles::Broker), (broker, Roles::Broker)]);
     let snapshots = [("metadata.log.max.record.bytes.between.snapshots", "1000")];
-    let mut cluster = Cluster::prepare(&nodes, &[snapshots[0], STEADY_QUORUM]);
+    let mut cluster = Cluster::prepare(&nodes, &[snapshots[0], SHORT_SESSION]);
     cluster.use_tls_between_nodes();
     cluster.start_nodes(&[1, 2, 3, 4]);
     cluster.create_topic_on("early", &[&[4][..]; 50], &[]);
@@ -166,7 +167,11 @@ fn delete_all_but_the_last_record(cluster: &Cluster, topic: &str) {
         let leader = cluster.leader(topic, 0);
         cluster.replica(leader, topic).is_some_and(|replica| {
             let last = replica.high_watermark - 1;
-            delete_records(&mut cluster.connect(leader), topic, last) == (0, last)
+            // The request may wait for the killed replica until its timeout.
+            let request = delete_records_request(topic, last).with_timeout_ms(2_000);
+            let response = cluster.connect(leader).call(2, &request);
+            let row = &response.topics[0].partitions[0];
+            (row.error_code, row.low_watermark) == (0, last)
         })
     });
 }

@@ -15,6 +15,7 @@ use protocol_tests::log_dirs::{SmallFileSystem, checkpoint_offset, move_replica,
 use protocol_tests::replicas::PATIENT;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::slow_disk::HeldSyncs;
+use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::topics::delete_records;
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
 use protocol_tests::wait::LIMIT;
@@ -302,7 +303,7 @@ fn a_leader_that_cannot_create_its_log_is_replaced_and_returns() {
 #[test]
 fn brokers_replicate_and_fail_over_at_older_metadata_versions() {
     for release in ["3.3-IV3", "3.6-IV2", "3.9-IV0"] {
-        let mut cluster = Cluster::prepare_three_brokers(&[]);
+        let mut cluster = Cluster::prepare_three_brokers(&[SHORT_SESSION]);
         cluster
             .node(4)
             .format_with_kafka_storage(&["--release-version", release]);
@@ -323,7 +324,7 @@ fn brokers_replicate_and_fail_over_at_older_metadata_versions() {
 
 #[test]
 fn a_broker_with_a_new_disk_fetches_everything_again() {
-    let mut cluster = Cluster::start_three_brokers(&[]);
+    let mut cluster = Cluster::start_three_brokers(&[SHORT_SESSION]);
     cluster.create_topic_on("t", &[&[1, 2, 3]], TWO_IN_SYNC);
     cluster.write("t", &["a"]);
     cluster.kill(1);

@@ -12,6 +12,8 @@ use protocol_tests::broker::binary;
 use protocol_tests::cluster::{Cluster, Discovery, QUICK_FAILOVER, Roles, create_request_on};
 use protocol_tests::log_dirs::{files_below, paths_in, utf8, with_suffix};
 use protocol_tests::process::{Output, run};
+use protocol_tests::timeouts::SHORT_SESSION;
+use protocol_tests::timeouts::keep_default_timeouts;
 use protocol_tests::tools::{kcat, kcat_with_input};
 use protocol_tests::topics::set_option;
 use protocol_tests::wire::Connection;
@@ -103,6 +105,7 @@ fn an_empty_voter_does_not_acknowledge_a_deposed_leader() {
 
 #[test]
 fn an_empty_voter_joins_over_distant_links() {
+    keep_default_timeouts();
     let mut cluster = start_with_links(&[CONTROLLER; 3], &[]);
     let [emptied, _] = others(&cluster, cluster.active_controller());
     cluster.kill(emptied);
@@ -118,7 +121,10 @@ fn an_empty_voter_joins_over_distant_links() {
 
 #[test]
 fn a_broker_that_runs_during_a_rebuild_deletes_no_log() {
-    let mut cluster = Cluster::start(&[CONTROLLER, CONTROLLER, CONTROLLER, BROKER], &[]);
+    let mut cluster = Cluster::start(
+        &[CONTROLLER, CONTROLLER, CONTROLLER, BROKER],
+        &[SHORT_SESSION],
+    );
     cluster.stop(1);
     cluster.create_topic_on("lost", &[&[4]], &[]);
     write(cluster.node(4), "lost", b"kept\n");
@@ -180,6 +186,7 @@ fn one_node_grows_to_three_that_were_started_first() {
 
 #[test]
 fn a_snapshot_that_takes_longer_than_all_timeouts_restores_the_quorum() {
+    keep_default_timeouts();
     let options = [
         ("metadata.log.max.record.bytes.between.snapshots", "100000"),
         ("metadata.max.retention.bytes", "1"),
@@ -317,7 +324,7 @@ fn clusters_with_the_same_id_stay_apart_until_an_operator_chooses_one() {
 
 #[test]
 fn a_damaged_metadata_log_is_rebuilt_from_its_intact_part() {
-    let mut cluster = Cluster::start(&[BOTH], &[]);
+    let mut cluster = Cluster::start(&[BOTH], &[SHORT_SESSION]);
     cluster.create_topic("t", 1, 1, &[]);
     write(cluster.node(1), "t", b"kept\n");
     let intact = first_segment(&cluster, 1).len();

@@ -8,8 +8,9 @@ use kafka_protocol::messages::{DescribeQuorumRequest, describe_quorum_response};
 use protocol_tests::BrokerKind;
 use protocol_tests::BrokerKind::Barnabas;
 use protocol_tests::broker::free_port;
-use protocol_tests::cluster::{Cluster, Discovery, Roles, STEADY_QUORUM};
+use protocol_tests::cluster::{Cluster, Discovery, Roles};
 use protocol_tests::stock::{calls, run_steps};
+use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::tools::{kcat, kcat_with_input, run_tool};
 use protocol_tests::topics::set_option;
 use protocol_tests::wire::{Connection, create_topics, topic_name};
@@ -21,7 +22,7 @@ const BOTH: (BrokerKind, Roles) = (Barnabas, Roles::Both);
 const FREQUENT_SNAPSHOTS: &[(&str, &str)] = &[
     ("metadata.log.max.record.bytes.between.snapshots", "1000"),
     ("metadata.max.retention.bytes", "1"),
-    STEADY_QUORUM,
+    SHORT_SESSION,
 ];
 
 #[test]
@@ -72,7 +73,7 @@ fn clients_go_on_without_a_majority_of_controllers() {
         ("offsets.topic.replication.factor", "2"),
         ("offsets.topic.num.partitions", "1"),
         ("group.initial.rebalance.delay.ms", "0"),
-        STEADY_QUORUM,
+        SHORT_SESSION,
     ];
     let mut cluster = Cluster::prepare(
         &[CONTROLLER, CONTROLLER, CONTROLLER, BROKER, BROKER],
@@ -126,7 +127,7 @@ fn nodes_that_missed_deleted_records_get_a_snapshot() {
 
 #[test]
 fn a_node_with_an_empty_disk_copies_metadata_and_records() {
-    let mut cluster = Cluster::start(&[BOTH; 3], &[STEADY_QUORUM]);
+    let mut cluster = Cluster::start(&[BOTH; 3], &[SHORT_SESSION]);
     cluster.create_topic("t", 1, 3, &[]);
     kcat_with_input(
         cluster.node(1),
@@ -191,7 +192,7 @@ fn an_upgrade_of_kraft_version_needs_all_voters_and_records_their_directories() 
 /// This covers the report B207.
 #[test]
 fn four_voters_elect_a_leader_after_half_of_them_were_frozen() {
-    let mut cluster = Cluster::start(&[BOTH; 4], &[STEADY_QUORUM]);
+    let mut cluster = Cluster::start(&[BOTH; 4], &[SHORT_SESSION]);
     let leader = cluster.active_controller();
     let half = [leader, leader % 4 + 1];
     half.iter().for_each(|id| cluster.freeze(*id));
@@ -205,7 +206,7 @@ fn four_voters_elect_a_leader_after_half_of_them_were_frozen() {
 
 #[test]
 fn nodes_use_tls_among_each_other() {
-    let mut cluster = Cluster::prepare(&[BOTH, BOTH, BOTH, BROKER], &[STEADY_QUORUM]);
+    let mut cluster = Cluster::prepare(&[BOTH, BOTH, BOTH, BROKER], &[SHORT_SESSION]);
     cluster.use_tls_between_nodes();
     cluster.start_all();
     let lost = cluster.active_controller();
@@ -227,7 +228,6 @@ fn a_killed_broker_is_replaced_and_returns_long_before_its_session_ends() {
     let options = [
         ("broker.session.timeout.ms", "600000"),
         ("leader.imbalance.check.interval.seconds", "1"),
-        STEADY_QUORUM,
     ];
     let mut cluster = Cluster::prepare(&[BOTH; 3], &options);
     cluster.log_requests();
@@ -256,7 +256,7 @@ fn a_killed_broker_is_replaced_and_returns_long_before_its_session_ends() {
 
 #[test]
 fn nodes_that_must_not_join_are_given_the_cause() {
-    let mut cluster = Cluster::prepare(&[BOTH, BOTH, BOTH, BROKER], &[STEADY_QUORUM]);
+    let mut cluster = Cluster::prepare(&[BOTH, BOTH, BOTH, BROKER], &[SHORT_SESSION]);
     cluster.start_nodes(&[1, 2, 3]);
     cluster.stop(3);
     let mut check = |id, options: &[(&str, &str)], cause: &str| {

@@ -19,6 +19,7 @@ use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::replicas::PATIENT;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::stock::StockTools;
+use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::topics::{BROKER, TOPIC, alter_option};
 use protocol_tests::wait::pause;
 use protocol_tests::wire::{Connection, topic_name};
@@ -156,7 +157,7 @@ fn a_running_reassignment_takes_a_new_target_and_can_be_cancelled() {
 #[test]
 fn a_throttled_move_outlasts_kills_and_logs_its_progress() {
     skip_unless_barnabas!();
-    let mut cluster = Cluster::start_three_brokers(&[]);
+    let mut cluster = Cluster::start_three_brokers(&[SHORT_SESSION]);
     cluster.create_topic_on("t", &[&[1]], &[]);
     let bytes = fill(&cluster, "t", 1, 50);
     throttle(&cluster, "t", BOTH, Some(1));

@@ -13,6 +13,7 @@ use protocol_tests::bench::measure::count_system_calls;
 use protocol_tests::cluster::Cluster;
 use protocol_tests::log_dirs::{compacted_up_to, paths_in, utf8, with_suffix};
 use protocol_tests::replicas::PATIENT;
+use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::tools::{run_tool, start_stock_tool};
 use protocol_tests::wire::{encode_batch, frame, group_id, record, str_bytes};
 
@@ -106,7 +107,7 @@ fn followers_delete_and_compact_and_a_new_replica_copies_the_gaps() {
 
 #[test]
 fn committed_offsets_move_with_their_partition() {
-    let mut cluster = Cluster::start_three_brokers(&[ONE_OFFSETS_PARTITION]);
+    let mut cluster = Cluster::start_three_brokers(&[ONE_OFFSETS_PARTITION, SHORT_SESSION]);
     cluster.create_topic("t", 1, 3, &[]);
     for (offset, replicas) in (1..).zip([[1, 2, 3], [2, 1, 3], [1, 2, 3]]) {
         cluster.commit("g", "t", offset);

@@ -10,6 +10,7 @@ use protocol_tests::cluster::{Cluster, QUICK_FAILOVER};
 use protocol_tests::log_dirs::{checkpoint_offset, compacted_up_to, paths_in};
 use protocol_tests::replicas::UNCLEAN;
 use protocol_tests::skip_unless_barnabas;
+use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
 use protocol_tests::wire::{Connection, encode_batch, fetch, record, topic_name};
 
@@ -34,7 +35,7 @@ fn leader_at(cluster: &Cluster, id: i32, topic: &str) -> i32 {
 #[test]
 fn the_only_replica_on_a_new_disk_returns_in_the_three_ways_of_kafka() {
     skip_unless_barnabas!();
-    let mut cluster = Cluster::start_three_brokers(&[]);
+    let mut cluster = Cluster::start_three_brokers(&[SHORT_SESSION]);
     for (topic, options) in [("option", UNCLEAN), ("request", &[]), ("restart", &[])] {
         cluster.create_topic_on(topic, &[&[1]], options);
         cluster.write(topic, &["lost"]);
@@ -58,7 +59,7 @@ fn the_only_replica_on_a_new_disk_returns_in_the_three_ways_of_kafka() {
 #[test]
 fn a_replica_without_its_files_waits_for_the_intact_ones() {
     skip_unless_barnabas!();
-    let mut cluster = Cluster::start_three_brokers(&[]);
+    let mut cluster = Cluster::start_three_brokers(&[SHORT_SESSION]);
     let topics = ["removed", "emptied", "unclean"];
     for (topic, options) in topics.into_iter().zip([&[], &[], UNCLEAN]) {
         cluster.create_topic_on(topic, &[&[1, 2]], &[TWO_IN_SYNC, options].concat());
@@ -151,7 +152,7 @@ fn after_a_crash_of_all_nodes_a_leader_without_its_records_returns_last() {
 #[test]
 fn an_empty_directory_stands_in_for_a_log_that_all_replicas_have_lost() {
     skip_unless_barnabas!();
-    let mut cluster = Cluster::start_three_brokers(&[]);
+    let mut cluster = Cluster::start_three_brokers(&[SHORT_SESSION]);
     cluster.create_topic_on("t", &[&[1, 2]], TWO_IN_SYNC);
     cluster.write("t", &["lost"]);
     for id in [2, 1] {

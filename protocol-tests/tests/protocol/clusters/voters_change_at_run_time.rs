@@ -8,12 +8,13 @@ use kafka_protocol::messages::add_raft_voter_request::Listener;
 use kafka_protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
 use protocol_tests::BrokerKind::{self, Barnabas};
 use protocol_tests::broker::{binary, free_port};
-use protocol_tests::cluster::{Cluster, Discovery, Roles, STEADY_QUORUM};
+use protocol_tests::cluster::{Cluster, Discovery, Roles};
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::process::run;
 use protocol_tests::recording::{Key, assert_same_as_kafka, functions_in};
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::stock::{StockTools, ToolCall, mask_after};
+use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::transcript::Transcript;
 use protocol_tests::voters::{addition, removal};
 use protocol_tests::wait::LIMIT;
@@ -29,7 +30,7 @@ const INVALID_REQUEST: i16 = 42;
 
 /// A cluster at kraft.version 1, in which the other controllers are observers.
 fn prepare(nodes: &[(BrokerKind, Roles)], first_voters: &[i32]) -> Cluster {
-    let mut cluster = Cluster::prepare(nodes, &[STEADY_QUORUM]);
+    let mut cluster = Cluster::prepare(nodes, &[SHORT_SESSION]);
     cluster.set_discovery(Discovery::InitialControllers);
     cluster.set_first_voters(first_voters);
     cluster
@@ -148,7 +149,7 @@ fn request_changes(kind: BrokerKind) -> Transcript {
 fn the_stock_tool_replaces_every_voter() {
     skip_unless_barnabas!();
     let mut tools = StockTools::start();
-    let mut cluster = Cluster::prepare(&[CONTROLLER, BOTH, CONTROLLER, BROKER], &[STEADY_QUORUM]);
+    let mut cluster = Cluster::prepare(&[CONTROLLER, BOTH, CONTROLLER, BROKER], &[SHORT_SESSION]);
     cluster.set_discovery(Discovery::BootstrapServers);
     cluster.set_first_voters(&[1]);
     cluster.start_all();

@@ -18,6 +18,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use protocol_tests::log_dirs::prepare_with_kafka_data;
+use protocol_tests::timeouts::keep_default_timeouts;
 use protocol_tests::topics::{GROUP, alter_option};
 use protocol_tests::wait::wait_until;
 use protocol_tests::wire::{Connection, group_id, str_bytes, topic_name};
@@ -316,6 +317,7 @@ fn a_static_member_keeps_its_partitions_when_it_changes_the_protocol() {
 
 #[test]
 fn group_options_override_session_and_heartbeat_intervals_within_limits() {
+    keep_default_timeouts();
     let broker = Broker::start_with(SETTINGS);
     let (mut connection, _) = set_up_group(&broker, "g", 1);
     // KAFKA-17618: the session timeout is longer than the heartbeat interval and within limits.

@@ -10,6 +10,7 @@ use protocol_tests::group_steps::{
     topics_with_records,
 };
 use protocol_tests::stock::{calls, step_with_input};
+use protocol_tests::timeouts::keep_default_timeouts;
 use protocol_tests::tool_comparison::{ToolSession, assert_same_tool_output};
 use protocol_tests::wire::Connection;
 
@@ -130,6 +131,7 @@ fn use_active_group(broker: &Broker, session: &mut ToolSession) {
 
 #[test]
 fn group_tools_print_the_same_for_consumer_protocol_groups_as_with_kafka() {
+    keep_default_timeouts();
     assert_same_tool_output(
         "tools_for_consumer_protocol_groups",
         SOURCE,

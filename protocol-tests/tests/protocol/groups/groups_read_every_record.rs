@@ -14,6 +14,7 @@ use protocol_tests::Broker;
 use protocol_tests::broker::free_port;
 use protocol_tests::process::RunningProgram;
 use protocol_tests::recording_proxy::RecordingProxy;
+use protocol_tests::timeouts::set_member_session_ms;
 use protocol_tests::tools::{
     kcat_with_input, run_tool, start_go_client, start_java_source, start_node_script,
     start_python_script,
@@ -246,6 +247,8 @@ fn now_micros() -> u64 {
 
 /// Returns all members, including the ended ones.
 fn kill_and_restart_members(broker: &mut Broker, start: StartMember<'_>) -> Vec<GroupMember> {
+    // The session of the killed member must expire.
+    set_member_session_ms("6000");
     let begin = |broker: &Broker| {
         let process = start(broker);
         process.wait_for_line(0, says_assigned, LIMIT);

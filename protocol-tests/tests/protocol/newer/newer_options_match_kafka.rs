@@ -15,9 +15,10 @@ use protocol_tests::acls::{self, ALLOW_EVERYONE, AUTHORIZER, acl};
 use protocol_tests::built_in_tools::{
     assert_same_output_as_kafkas_tools, run_built_in_steps, sort_lines,
 };
-use protocol_tests::cluster::{Cluster, Discovery, Roles, STEADY_QUORUM};
+use protocol_tests::cluster::{Cluster, Discovery, Roles};
 use protocol_tests::recording::{Key, assert_same_as_kafka};
 use protocol_tests::stock::{ToolCall, calls, step, step_with_input};
+use protocol_tests::timeouts::keep_default_timeouts;
 use protocol_tests::tool_comparison::{assert_same_tool_output, prepare_node};
 use protocol_tests::tool_steps::{mask, topics};
 use protocol_tests::topics::create_request;
@@ -69,6 +70,7 @@ fn raise_level(broker: &Broker) {
 
 #[test]
 fn newer_options_and_ranges_have_the_effects_of_kafka() {
+    keep_default_timeouts();
     KafkaRelease::V4_4.select();
     let key = Key::of_kafka().with_source(SOURCE);
     assert_same_as_kafka("newer_options", key, |kind| {
@@ -268,6 +270,7 @@ fn newer_calls() -> Vec<ToolCall> {
 
 #[test]
 fn the_tools_of_kafka_4_4_print_the_same_as_with_kafka() {
+    keep_default_timeouts();
     KafkaRelease::V4_4.select();
     assert_same_tool_output("tools_of_kafka_4_4", SOURCE, &[], |broker, session| {
         raise_level(broker);
@@ -315,7 +318,6 @@ fn built_in_tools_take_the_newer_spellings_as_kafkas_tools() {
 fn controllers_join_the_voters_by_themselves_also_with_a_new_disk() {
     skip_unless_barnabas!();
     let options = [
-        STEADY_QUORUM,
         ("controller.quorum.auto.join.enable", "true"),
         ("controller.quorum.fetch.max.bytes", "1"),
     ];

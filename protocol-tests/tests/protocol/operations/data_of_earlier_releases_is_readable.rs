@@ -12,6 +12,7 @@ use std::time::Duration;
 use protocol_tests::broker::{binary, free_port};
 use protocol_tests::log_dirs::{extract_to_log_dir, files_below, names_in, utf8};
 use protocol_tests::process::run;
+use protocol_tests::timeouts::keep_default_timeouts;
 use protocol_tests::tools::{run_python_script, start_python_script_at};
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas, topics};
@@ -137,6 +138,7 @@ fn run_barnabas(arguments: &[&str]) -> String {
 #[test]
 fn the_options_of_each_release_are_supported() {
     skip_unless_barnabas!();
+    keep_default_timeouts();
     let printed = run_barnabas(&["options"]);
     for release in release_names() {
         let mut broker = Broker::prepare(&[("no.such.option", "1")]);

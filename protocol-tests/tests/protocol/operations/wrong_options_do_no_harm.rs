@@ -12,9 +12,10 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 };
 use kafka_protocol::messages::{FindCoordinatorRequest, IncrementalAlterConfigsRequest};
 use protocol_tests::broker::{CLUSTER_ID, binary, free_port, without_kafka_variables};
-use protocol_tests::cluster::{Cluster, Discovery, Roles, STEADY_QUORUM};
+use protocol_tests::cluster::{Cluster, Discovery, Roles};
 use protocol_tests::log_dirs::{files_below, utf8};
 use protocol_tests::process::{RunningProgram, run};
+use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::wire::{Connection, list_offsets, str_bytes};
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 use uuid::Uuid;
@@ -547,7 +548,7 @@ impl ManualCluster {
             ("cluster.id", CLUSTER_ID),
             ("default.replication.factor", "3"),
             ("min.insync.replicas", "2"),
-            STEADY_QUORUM,
+            SHORT_SESSION,
         ];
         let mut cluster = Cluster::prepare(&[BOTH; 3], &options);
         let mut files = BTreeMap::new();

@@ -10,10 +10,11 @@ use std::time::{Duration, Instant};
 use kafka_protocol::messages::ListPartitionReassignmentsRequest;
 use protocol_tests::BrokerKind;
 use protocol_tests::broker::{binary, free_port, without_kafka_variables};
-use protocol_tests::cluster::{Cluster, Roles, STEADY_QUORUM};
+use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::page::Block;
 use protocol_tests::process::RunningProgram;
+use protocol_tests::timeouts::STEADY_QUORUM;
 use protocol_tests::wait::{LIMIT, pause};
 
 use super::page::{self, PAGE};

@@ -24,6 +24,8 @@ use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::recording::{Key, assert_same_as_kafka, functions_in};
 use protocol_tests::share::{SHARE, set_group_options};
 use protocol_tests::stock::mask_after;
+use protocol_tests::timeouts::SHORT_SESSION;
+use protocol_tests::timeouts::keep_default_timeouts;
 use protocol_tests::tool_comparison::prepare_node;
 use protocol_tests::topics::{delete_topic, set_option};
 use protocol_tests::transactions::find_coordinator;
@@ -185,6 +187,7 @@ impl Recorder {
 
 #[test]
 fn responses_records_and_options_equal_those_of_kafka() {
+    keep_default_timeouts();
     KafkaRelease::V4_4.select();
     let steps = [
         "converse",
@@ -363,7 +366,8 @@ fn describe_options(it: &mut Recorder) {
 #[test]
 fn all_replicas_are_pruned_and_keep_the_state_through_failovers() {
     skip_unless_barnabas!();
-    let mut cluster = Cluster::start_three_brokers(&QUICK_PRUNING);
+    let mut cluster =
+        Cluster::start_three_brokers(&[&QUICK_PRUNING[..], &[SHORT_SESSION]].concat());
     let topic_id = cluster.create_topic("jobs", 2, 3, &[]);
     let (idle, busy) = (Share(topic_id, 0), Share(topic_id, 1));
     let mut leader = find_coordinator(&mut cluster.connect(1), SHARE, &idle.key());

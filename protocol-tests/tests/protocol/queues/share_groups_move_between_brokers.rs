@@ -32,8 +32,6 @@ const RECORDS: i64 = 6;
 const OPTIONS: &[(&str, &str)] = &[
     ("group.share.delivery.count.limit", "10"),
     ("group.share.record.lock.duration.ms", "60000"),
-    ("group.share.max.session.timeout.ms", "600000"),
-    ("group.share.session.timeout.ms", "600000"),
 ];
 
 fn records(partition: i32) -> ProduceRequest {

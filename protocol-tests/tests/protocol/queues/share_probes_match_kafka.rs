@@ -1,6 +1,7 @@
 //! Responses to recorded requests of share groups are the same as those of Apache Kafka 4.4.
 
 use protocol_tests::probes::{ProbeOutcome, ProbeSet, SETTINGS};
+use protocol_tests::timeouts::keep_default_timeouts;
 use protocol_tests::{Broker, KafkaRelease, is_barnabas_under_test};
 
 /// Probes whose response differs from Apache Kafka on purpose: the only field that does, and why.
@@ -19,6 +20,7 @@ const ON_PURPOSE: &[(&str, &str, &str)] = &[
 
 #[test]
 fn responses_to_recorded_requests_match_apache_kafka_4_4() {
+    keep_default_timeouts();
     KafkaRelease::V4_4.select();
     let broker = Broker::start_with(SETTINGS);
     let table = ProbeSet::load_for_share_groups();

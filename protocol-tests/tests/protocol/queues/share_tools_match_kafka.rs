@@ -23,8 +23,6 @@ const SETTINGS: &[(&str, &str)] = &[
     ("share.coordinator.state.topic.num.partitions", "1"),
     ("share.coordinator.state.topic.replication.factor", "1"),
     ("share.coordinator.state.topic.min.isr", "1"),
-    ("group.share.max.session.timeout.ms", "600000"),
-    ("group.share.session.timeout.ms", "600000"),
 ];
 
 const READS: &[&str] = &[

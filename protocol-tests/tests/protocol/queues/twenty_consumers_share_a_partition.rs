@@ -36,6 +36,8 @@ fn read_under_kills(nodes: u8) {
         ),
         ("share.coordinator.state.topic.min.isr", &in_sync),
         ("group.share.max.delivery.count.limit", "25"),
+        // The locks of killed consumers may have to expire.
+        ("group.share.record.lock.duration.ms", "30000"),
         ("group.share.heartbeat.interval.ms", "5000"),
     ];
     let options = [QUICK_FAILOVER, QUICK_GROUPS, &replication].concat();

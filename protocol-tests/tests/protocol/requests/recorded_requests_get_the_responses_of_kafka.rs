@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::probes::{ProbeEntry, ProbeOutcome, ProbeSet, SETTINGS};
+use protocol_tests::timeouts::keep_default_timeouts;
 use protocol_tests::{Broker, BrokerKind};
 
 /// Probes whose response differs from Apache Kafka on purpose, each with the reason.
@@ -113,6 +114,7 @@ struct Tally {
 
 /// Runs scenarios on a new broker.
 fn run_scenarios(table: &ProbeSet, is_wanted: impl Fn(&str) -> bool) -> BTreeMap<&str, Tally> {
+    keep_default_timeouts();
     let broker = Broker::start_with(SETTINGS);
     if broker.kind() == BrokerKind::Barnabas {
         // A new cluster of Kafka 4.1 has no share groups.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use protocol_tests::BrokerKind::{self, ApacheKafka, Barnabas};
 use protocol_tests::broker::{binary, free_port};
 use protocol_tests::built_in_tools::run_built_in_tool;
-use protocol_tests::cluster::{Cluster, Roles, STEADY_QUORUM};
+use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::process::run;
 use protocol_tests::skip_unless_barnabas;
@@ -31,7 +31,6 @@ fn prepare(nodes: &[(BrokerKind, Roles)], for_controllers: &str) -> Cluster {
     let mut cluster = Cluster::prepare(
         nodes,
         &[
-            STEADY_QUORUM,
             AUTHORIZER,
             ("super.users", "User:node"),
             ("allow.everyone.if.no.acl.found", "true"),
@@ -282,7 +281,6 @@ impl Manual {
 fn the_steps_of_the_manual_secure_a_cluster_without_downtime() {
     skip_unless_barnabas!();
     let options = [
-        STEADY_QUORUM,
         ("offsets.topic.num.partitions", "1"),
         ("group.initial.rebalance.delay.ms", "0"),
     ];

@@ -19,8 +19,6 @@ const SETTINGS: &[(&str, &str)] = &[
     ("group.streams.initial.rebalance.delay.ms", "0"),
     ("group.streams.assignment.interval.ms", "0"),
     ("group.streams.num.standby.replicas", "1"),
-    ("group.streams.max.session.timeout.ms", "600000"),
-    ("group.streams.session.timeout.ms", "600000"),
 ];
 
 const STEPS: &[&str] = &[

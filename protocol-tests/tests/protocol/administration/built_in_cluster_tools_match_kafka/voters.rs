@@ -2,13 +2,13 @@
 
 use protocol_tests::BrokerKind;
 use protocol_tests::built_in_tools::run_built_in_tool;
-use protocol_tests::cluster::{Cluster, Discovery, Roles, STEADY_QUORUM};
+use protocol_tests::cluster::{Cluster, Discovery, Roles};
 use protocol_tests::log_dirs::utf8;
 
 #[test]
 fn the_leader_is_removed_from_the_voters_and_added_again() {
     let nodes = [(BrokerKind::from_env(), Roles::Both); 2];
-    let mut cluster = Cluster::prepare(&nodes, &[STEADY_QUORUM]);
+    let mut cluster = Cluster::prepare(&nodes, &[]);
     cluster.set_discovery(Discovery::InitialControllers);
     cluster.start_all();
     let (brokers, controllers) = (cluster.bootstrap(), cluster.controller_bootstrap());

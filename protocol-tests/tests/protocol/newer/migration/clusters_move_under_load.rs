@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use protocol_tests::BrokerKind::ApacheKafka;
 use protocol_tests::acls::AUTHORIZER;
-use protocol_tests::cluster::{Cluster, Discovery, Roles, STEADY_QUORUM};
+use protocol_tests::cluster::{Cluster, Discovery, Roles};
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::page::Block;
 use protocol_tests::process::RunningProgram;
+use protocol_tests::timeouts::{SHORT_SESSION, keep_default_timeouts};
 use protocol_tests::tools::start_java_source_at;
 use protocol_tests::wait::LIMIT;
 use protocol_tests::{KafkaRelease, skip_unless_barnabas};
@@ -34,7 +35,7 @@ const OPTIONS: &[(&str, &str)] = &[
     ("listener.name.controller.sasl.enabled.mechanisms", "PLAIN"),
     ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
     ("sasl.mechanism.controller.protocol", "PLAIN"),
-    ("initial.broker.registration.timeout.ms", "600000"),
+    SHORT_SESSION,
     ("default.replication.factor", "3"),
     ("min.insync.replicas", "2"),
     ("offsets.topic.num.partitions", "3"),
@@ -46,16 +47,13 @@ const OPTIONS: &[(&str, &str)] = &[
 fn three_nodes_of_kafka_4_4_move_and_return() {
     skip_unless_barnabas!();
     KafkaRelease::V4_4.select();
-    move_and_return(
-        &[Roles::Both; 3],
-        Discovery::InitialControllers,
-        &[STEADY_QUORUM],
-    );
+    move_and_return(&[Roles::Both; 3], Discovery::InitialControllers);
 }
 
 #[test]
 fn changes_of_the_metadata_pause_briefly_in_each_kind_of_cluster() {
     skip_unless_barnabas!();
+    keep_default_timeouts();
     let separate = [[Roles::Broker; 3], [Roles::Controller; 3]].concat();
     for (release, roles, discovery) in [
         (
@@ -71,13 +69,13 @@ fn changes_of_the_metadata_pause_briefly_in_each_kind_of_cluster() {
         (KafkaRelease::V4_4, &separate[..], Discovery::StaticVoters),
     ] {
         release.select();
-        assert!(move_and_return(roles, discovery, &[]) < PAUSE_MAX);
+        assert!(move_and_return(roles, discovery) < PAUSE_MAX);
     }
 }
 
 /// Returns the longest time between two changes of the metadata.
-fn move_and_return(roles: &[Roles], discovery: Discovery, options: &[(&str, &str)]) -> Duration {
-    let mut secured = SecuredCluster::start(roles, discovery, options);
+fn move_and_return(roles: &[Roles], discovery: Discovery) -> Duration {
+    let mut secured = SecuredCluster::start(roles, discovery);
     let ids = secured.cluster.ids();
     let levels = secured.finalized_levels();
     secured.run(1, CHECK);
@@ -108,9 +106,9 @@ struct SecuredCluster {
 }
 
 impl SecuredCluster {
-    fn start(roles: &[Roles], discovery: Discovery, options: &[(&str, &str)]) -> Self {
+    fn start(roles: &[Roles], discovery: Discovery) -> Self {
         let nodes = Vec::from_iter(roles.iter().map(|roles| (ApacheKafka, *roles)));
-        let mut cluster = Cluster::prepare(&nodes, &[OPTIONS, options].concat());
+        let mut cluster = Cluster::prepare(&nodes, OPTIONS);
         cluster.set_discovery(discovery);
         let plain = format!(
             "{MODULES}.plain.PlainLoginModule required username=\"node\" password=\"n\" user_node=\"n\";"

@@ -5,9 +5,10 @@ use std::path::Path;
 
 use kafka_protocol::messages::MetadataRequest;
 use protocol_tests::BrokerKind::{ApacheKafka, Barnabas};
-use protocol_tests::cluster::{Cluster, Discovery, Roles, STEADY_QUORUM};
+use protocol_tests::cluster::{Cluster, Discovery, Roles};
 use protocol_tests::log_dirs::names_in;
 use protocol_tests::random::SeededRandom;
+use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::wire::create_topics;
 use protocol_tests::{KafkaRelease, skip_unless_barnabas};
 
@@ -113,9 +114,8 @@ impl Quorum {
         let mut nodes = vec![(ApacheKafka, Roles::Controller); 3];
         nodes.push((ApacheKafka, Roles::Broker));
         let options = [
-            STEADY_QUORUM,
+            SHORT_SESSION,
             ("metadata.log.max.record.bytes.between.snapshots", "3000"),
-            ("initial.broker.registration.timeout.ms", "600000"),
             ("offsets.topic.num.partitions", "1"),
             ("offsets.topic.replication.factor", "1"),
         ];

@@ -16,7 +16,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::records::RecordBatchDecoder;
 use protocol_tests::broker::binary;
 use protocol_tests::checked_load::CheckedLoad;
-use protocol_tests::cluster::{Cluster, Roles, STEADY_QUORUM};
+use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::log_dirs::{extract_to_log_dir, names_in, paths_in};
 use protocol_tests::process::run;
 use protocol_tests::topics::{BROKER, TOPIC, alter_option, create_request, delete_topic};
@@ -50,7 +50,6 @@ const OPTIONS: &[(&str, &str)] = &[
     ("auto.leader.rebalance.enable", "false"),
     ("broker.session.timeout.ms", "6000"),
     ("broker.heartbeat.interval.ms", "500"),
-    STEADY_QUORUM,
 ];
 
 #[test]

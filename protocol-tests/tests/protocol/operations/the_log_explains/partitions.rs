@@ -7,8 +7,9 @@ use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
 use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId};
-use protocol_tests::cluster::{Cluster, Roles, STEADY_QUORUM};
+use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::log_dirs::{move_replica, other_dir, prepare_with_two_log_dirs, utf8};
+use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::topics::{BROKER, alter_option, create_topic, delete_topic, set_option};
 use protocol_tests::wait::{LIMIT, pause, wait_until};
 use protocol_tests::wire::{Connection, topic_name};
@@ -35,7 +36,6 @@ const OPTIONS: &[(&str, &str)] = &[
     ("broker.session.timeout.ms", "120000"),
     ("broker.heartbeat.interval.ms", "300"),
     ("auto.leader.rebalance.enable", "false"),
-    STEADY_QUORUM,
 ];
 
 /// Starts the reassignment of partition 0, or cancels it.
@@ -215,7 +215,7 @@ fn a_follower_that_survives_its_quorum_reports_the_outage() {
 /// Ends two of three nodes. The survivor has this index in a list that begins with the leader.
 fn check_outage(survivor: usize) {
     let nodes = [(BrokerKind::Barnabas, Roles::Both); 3];
-    let mut cluster = start_cluster_with_json(Cluster::prepare(&nodes, &[STEADY_QUORUM]));
+    let mut cluster = start_cluster_with_json(Cluster::prepare(&nodes, &[SHORT_SESSION]));
     let (active, mut ids) = (cluster.active_controller(), cluster.ids());
     ids.sort_by_key(|id| *id != active);
     for id in &ids[1..] {
