@@ -50,27 +50,49 @@ pub fn acl(text: &str) -> AclCreation {
         .with_host(str_bytes("*"))
 }
 
+/// Creates ACLs, and waits until all running brokers have them.
 #[track_caller]
 pub fn create(client: &mut Connection, acls: impl IntoIterator<Item = AclCreation>) {
     let request = CreateAclsRequest::default().with_creations(acls.into_iter().collect());
     for result in client.call(3, &request).results {
         assert_eq!(result.error_code, 0, "{result:?}");
     }
+    if let Some(last) = request.creations.last() {
+        wait_for_acl(client, last, true);
+    }
 }
 
+/// Deletes an ACL, and waits until no running broker has it.
 #[track_caller]
 pub fn delete(client: &mut Connection, acl: AclCreation) {
     let filter = DeleteAclsFilter::default()
         .with_resource_type_filter(acl.resource_type)
-        .with_resource_name_filter(Some(acl.resource_name))
+        .with_resource_name_filter(Some(acl.resource_name.clone()))
         .with_pattern_type_filter(acl.resource_pattern_type)
-        .with_principal_filter(Some(acl.principal))
-        .with_host_filter(Some(acl.host))
+        .with_principal_filter(Some(acl.principal.clone()))
+        .with_host_filter(Some(acl.host.clone()))
         .with_operation(acl.operation)
         .with_permission_type(acl.permission_type);
     let request = DeleteAclsRequest::default().with_filters(vec![filter]);
     let results = client.call(3, &request).filter_results;
     assert_eq!(results[0].matching_acls.len(), 1, "{results:?}");
+    wait_for_acl(client, &acl, false);
+}
+
+#[track_caller]
+fn wait_for_acl(client: &Connection, acl: &AclCreation, exists: bool) {
+    let request = DescribeAclsRequest::default()
+        .with_resource_type_filter(acl.resource_type)
+        .with_resource_name_filter(Some(acl.resource_name.clone()))
+        .with_pattern_type_filter(acl.resource_pattern_type)
+        .with_principal_filter(Some(acl.principal.clone()))
+        .with_host_filter(Some(acl.host.clone()))
+        .with_operation(acl.operation)
+        .with_permission_type(acl.permission_type);
+    client.wait_for_effect(&format!("the change of {acl:?}"), |client, _| {
+        let response = client.try_call(3, &request)?;
+        Ok(response.error_code != 0 || response.resources.is_empty() != exists)
+    });
 }
 
 /// The number of all ACLs, or the error code.

@@ -9,6 +9,8 @@ use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
 use crate::bench::measure;
+use crate::effect::{Endpoint, RunningNodes, wait_for_kafka_broker};
+use crate::failure::set_up;
 use crate::log_dirs::utf8;
 pub use crate::ports::free_port;
 use crate::process::{RunningProgram, last_lines};
@@ -92,6 +94,8 @@ pub struct Broker {
     runner: Vec<String>,
     process: Option<RunningProgram>,
     earlier_output: Vec<String>,
+    /// All nodes of a cluster share this list.
+    pub(crate) running_nodes: RunningNodes,
 }
 
 impl Broker {
@@ -148,6 +152,7 @@ impl Broker {
             runner: Vec::new(),
             process: None,
             earlier_output: Vec::new(),
+            running_nodes: RunningNodes::default(),
         }
     }
 
@@ -295,8 +300,26 @@ impl Broker {
     /// Waits until a launched broker serves clients.
     #[track_caller]
     pub fn wait_until_ready(&self) {
-        self.process()
-            .wait_for_line(0, |line| line.contains("Kafka Server started"), LIMIT);
+        set_up(|| self.wait_for_log("Kafka Server started"));
+        let endpoint = self.endpoint();
+        // A measurement, which has its own options for Java, must not include these requests.
+        if self.kind == BrokerKind::ApacheKafka && self.java_options.is_none() {
+            wait_for_kafka_broker(&endpoint);
+        }
+        self.running_nodes.insert(endpoint);
+    }
+
+    pub(crate) fn endpoint(&self) -> Endpoint {
+        let properties = self.properties();
+        let id = properties
+            .lines()
+            .rev()
+            .find_map(|it| it.strip_prefix("node.id=")?.parse().ok());
+        Endpoint {
+            id: id.unwrap_or(1),
+            kind: self.kind,
+            address: self.bootstrap(),
+        }
     }
 
     /// Formats the log directory with kafka-storage and these options.
@@ -306,7 +329,7 @@ impl Broker {
         let arguments = ["format", "-t", CLUSTER_ID, "-c", utf8(&config)];
         let arguments = [&arguments[..], options].concat();
         let mut command = java::tool(self.release, tool_class("kafka-storage"), &arguments);
-        crate::process::run("kafka-storage", &mut command, b"", LIMIT).expect_success();
+        set_up(|| crate::process::run("kafka-storage", &mut command, b"", LIMIT)).expect_success();
     }
 
     /// Formats the log directory with `barnabas format` and this value of `--add-scram`.
@@ -402,6 +425,7 @@ impl Broker {
 
     #[track_caller]
     fn stop_with_signal(&mut self, signal: Signal) -> ExitStatus {
+        self.running_nodes.remove(&self.bootstrap());
         let process = self.process.take().expect("it runs");
         assert!(
             process.exit().is_none(),
@@ -417,6 +441,7 @@ impl Broker {
     /// Waits until the broker ends by itself and returns its exit status and output.
     #[track_caller]
     pub fn wait_for_exit(&mut self) -> (ExitStatus, String) {
+        self.running_nodes.remove(&self.bootstrap());
         let process = self.process.take().expect("it was started");
         let exit = process.wait_for_exit(LIMIT);
         self.earlier_output.extend(process.lines());

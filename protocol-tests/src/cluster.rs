@@ -20,6 +20,8 @@ use nix::sys::signal::Signal;
 use uuid::Uuid;
 
 use crate::broker::{CLUSTER_ID, binary, free_port};
+use crate::effect::{RunningNodes, wait_for_kafka_controller};
+use crate::failure::{set_up, wait_ran_out};
 use crate::link::Link;
 use crate::log_dirs::paths_in;
 use crate::process::run;
@@ -107,9 +109,11 @@ impl Cluster {
 
     /// Creates the directories of the nodes and reserves their ports, but starts nothing.
     pub fn prepare(nodes: &[(BrokerKind, Roles)], options: &[(&str, &str)]) -> Self {
+        let running_nodes = RunningNodes::default();
         let nodes = nodes.iter().map(|&(kind, roles)| {
             let mut broker = Broker::prepare(options);
             broker.switch_to(kind);
+            broker.running_nodes = running_nodes.clone();
             broker.set_env("CLUSTER_ID", CLUSTER_ID);
             Node {
                 broker,
@@ -270,9 +274,11 @@ impl Cluster {
         let request = MetadataRequest::default().with_topics(Some(Vec::new()));
         let brokers = self.running_brokers();
         for id in &brokers {
-            self.wait_until("each broker lists all brokers", || {
-                let response = self.try_call(*id, 12, &request);
-                response.is_some_and(|response| response.brokers.len() >= brokers.len())
+            set_up(|| {
+                self.wait_until("each broker lists all brokers", || {
+                    let response = self.try_call(*id, 12, &request);
+                    response.is_some_and(|response| response.brokers.len() >= brokers.len())
+                })
             });
         }
     }
@@ -283,6 +289,15 @@ impl Cluster {
         self.launch(ids);
         for id in ids {
             self.node(*id).wait_until_ready();
+        }
+        // Kafka's controllers may have no levels while another one is stopped or runs Barnabas.
+        let controllers = self.controllers();
+        let runs_kafka =
+            |id: &i32| self.is_running(*id) && self.node(*id).kind() == BrokerKind::ApacheKafka;
+        if controllers.iter().all(runs_kafka) {
+            for id in ids.iter().filter(|id| controllers.contains(id)) {
+                wait_for_kafka_controller(&self.node(*id).controller_address());
+            }
         }
     }
 
@@ -354,7 +369,9 @@ impl Cluster {
 
     /// Suspends a node with SIGSTOP. Its connections stay open.
     pub fn freeze(&mut self, id: i32) {
-        self.node(id).process().signal(Signal::SIGSTOP);
+        let node = self.node(id);
+        node.running_nodes.remove(&node.bootstrap());
+        node.process().signal(Signal::SIGSTOP);
         self.frozen.insert(id);
         // Threads continue until one of them has received the signal.
         let threads = format!("/proc/{}/task", self.node(id).process().pid());
@@ -367,7 +384,9 @@ impl Cluster {
 
     /// Resumes a frozen node.
     pub fn resume(&mut self, id: i32) {
-        self.node(id).process().signal(Signal::SIGCONT);
+        let node = self.node(id);
+        node.process().signal(Signal::SIGCONT);
+        node.running_nodes.insert(node.endpoint());
         self.frozen.remove(&id);
     }
 
@@ -462,7 +481,7 @@ impl Cluster {
         let response = Connection::open(self.any_broker()).call(7, request);
         let created = &response.topics[0];
         assert_eq!(created.error_code, 0, "{created:?}");
-        self.wait_until_in_sync(&created.name);
+        set_up(|| self.wait_until_in_sync(&created.name));
         created.topic_id
     }
 
@@ -503,7 +522,9 @@ impl Cluster {
             first.clone().filter(|states| agree && is_wanted(states))
         });
         let Some(found) = found else {
-            panic!("{topic} is not as expected within {LIMIT:?}; each broker has: {views:?}");
+            wait_ran_out(format!(
+                "{topic} is not as expected within {LIMIT:?}; each broker has: {views:?}"
+            ));
         };
         found
     }
@@ -601,7 +622,9 @@ impl Cluster {
     pub fn wait_for<T>(&self, description: &str, find: impl FnMut() -> Option<T>) -> T {
         let Some(found) = poll(LIMIT, find) else {
             let running = self.running_brokers();
-            panic!("not within {LIMIT:?}: {description}; running brokers: {running:?}");
+            wait_ran_out(format!(
+                "not within {LIMIT:?}: {description}; running brokers: {running:?}"
+            ));
         };
         found
     }

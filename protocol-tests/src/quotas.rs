@@ -31,7 +31,7 @@ pub fn alteration(entity: Entity<'_>, changes: &[(&str, Option<f64>)]) -> EntryD
         .with_ops(changes.collect())
 }
 
-/// Sets or removes a quota, and waits until the broker has applied that.
+/// Sets or removes a quota, and waits until all running brokers have applied that.
 #[track_caller]
 pub fn set_quota(broker: &Broker, entity: Entity<'_>, key: &str, value: Option<f64>) {
     let mut client = Connection::open(broker);
@@ -48,13 +48,18 @@ pub fn set_quota(broker: &Broker, entity: Entity<'_>, key: &str, value: Option<f
     let describe = DescribeClientQuotasRequest::default()
         .with_components(components.collect())
         .with_strict(true);
-    broker.wait_until("the broker has the quota", || {
-        let entries = client.call(1, &describe).entries.unwrap_or_default();
-        let mut values = entries.iter().flat_map(|entry| &entry.values);
-        values.find(|it| it.key.as_str() == key).map(|it| it.value) == value
+    client.wait_for_effect(&format!("the quota {key}"), |client, node| {
+        let response = client.try_call(1, &describe)?;
+        let mut values = response
+            .entries
+            .iter()
+            .flatten()
+            .flat_map(|entry| &entry.values);
+        let is_shown = values.find(|it| it.key.as_str() == key).map(|it| it.value) == value;
+        if is_shown && node.kind == BrokerKind::ApacheKafka {
+            // Kafka describes a quota before it applies it, and no request shows the difference.
+            pause(Duration::from_millis(500));
+        }
+        Ok(is_shown || response.error_code != 0)
     });
-    if broker.kind() == BrokerKind::ApacheKafka {
-        // Kafka describes a quota before it applies it, and no request shows the difference.
-        pause(Duration::from_millis(500));
-    }
 }

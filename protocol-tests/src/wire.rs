@@ -23,12 +23,14 @@ use kafka_protocol::records::{
 };
 use uuid::Uuid;
 
+use crate::effect::RunningNodes;
+use crate::failure::wait_ran_out;
 use crate::timeouts::REQUEST_MS;
 use crate::wait::{LIMIT, poll};
 use crate::{Broker, BrokerKind};
 
 /// UNKNOWN_TOPIC_OR_PARTITION, LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER.
-const NOT_YET: [i16; 3] = [3, 5, 6];
+pub(crate) const NOT_YET: [i16; 3] = [3, 5, 6];
 
 /// The client id in the header of every request.
 const NAME: &str = "protocol-tests";
@@ -42,6 +44,8 @@ pub struct Connection {
     next_correlation_id: i32,
     /// The kind of the broker under test, unless the connection was opened to a [`Broker`].
     broker_kind: BrokerKind,
+    /// The address of that [`Broker`], and the nodes for which set-up calls wait.
+    pub(crate) cluster: Option<(String, RunningNodes)>,
 }
 
 impl Connection {
@@ -49,6 +53,7 @@ impl Connection {
     pub fn open(broker: &Broker) -> Self {
         Self {
             broker_kind: broker.kind(),
+            cluster: Some((broker.bootstrap(), broker.running_nodes.clone())),
             ..Self::open_to_address(&broker.host, broker.port())
         }
     }
@@ -80,6 +85,7 @@ impl Connection {
             stream,
             next_correlation_id: 1,
             broker_kind: BrokerKind::from_env(),
+            cluster: None,
         };
         connection.set_response_timeout(LIMIT);
         connection
@@ -135,6 +141,10 @@ impl Connection {
     pub fn receive_response<R: Decodable + HeaderVersion>(&mut self, version: i16) -> (i32, R) {
         match self.receive() {
             Ok(Some(bytes)) => Self::decode_response(bytes, version),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => wait_ran_out(format!(
+                "no {} v{version} in time",
+                std::any::type_name::<R>()
+            )),
             other => panic!("no {} v{version}: {other:?}", std::any::type_name::<R>()),
         }
     }
@@ -216,7 +226,7 @@ impl Connection {
         assert_eq!(response.error_code, 0, "ApiVersions");
     }
 
-    /// Creates a topic with one replica per partition and returns its id.
+    /// Creates a topic with one replica per partition, waits for all brokers, and returns its id.
     #[track_caller]
     pub fn create_topic(&mut self, topic: &str, partitions: i32) -> Uuid {
         let response = self.call(7, &create_topics(topic, partitions));
@@ -226,10 +236,11 @@ impl Connection {
             "{topic}: {:?}",
             created.error_message
         );
+        self.wait_for_topic(topic, created.topic_id);
         created.topic_id
     }
 
-    /// Also waits until every partition has a leader, which takes Apache Kafka a moment.
+    /// Also checks that this broker serves every partition.
     #[track_caller]
     pub fn create_topic_with_leaders(&mut self, topic: &str, partitions: i32) -> Uuid {
         let id = self.create_topic(topic, partitions);

@@ -17,5 +17,6 @@ mod reassignments_keep_to_their_throttles;
 mod replicas_and_coordinators_move_between_brokers;
 mod replicas_return_after_losses;
 mod reported_replication_bugs_are_absent;
+mod set_up_calls_wait_for_all_brokers;
 mod topics_outlast_a_lost_rack;
 mod voters_change_at_run_time;

@@ -9,7 +9,7 @@ use protocol_tests::BrokerKind::{ApacheKafka, Barnabas};
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::log_dirs::files_below;
 use protocol_tests::recording::checksum;
-use protocol_tests::wire::{Connection, api_versions, encode_batch, record};
+use protocol_tests::wire::{Connection, encode_batch, record};
 use protocol_tests::{Broker, KafkaRelease, skip_unless_barnabas};
 
 fn checksums(node: &Broker) -> BTreeMap<PathBuf, u64> {
@@ -126,13 +126,7 @@ fn the_cluster_and_the_directories_of_the_next_release_are_refused() {
         &["metadata.version 34", "--release-version 4.4"],
     );
     controller.switch_to(ApacheKafka);
-    controller.restart();
-    // Kafka reports its start before it has published its levels.
-    let mut client = Connection::open_to_port(controller.controller_port());
-    controller.wait_until("the controller has its levels", || {
-        let levels = client.call(4, &api_versions()).finalized_features;
-        levels.iter().any(|it| it.max_version_level == 34)
-    });
+    cluster.restart(1);
 
     let words = ["metadata.version 34", "--feature metadata.version=33"];
     assert_refused(cluster.node_mut(2), &words);

@@ -16,7 +16,7 @@ use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
 use protocol_tests::log_dirs::{files_below, prepare_with_kafka_data, utf8};
 use protocol_tests::process::run;
 use protocol_tests::recording_proxy::RecordingProxy;
-use protocol_tests::topics::{BROKER, GROUP, alter_option, create_request, create_topic};
+use protocol_tests::topics::{BROKER, GROUP, alter_option, create_topic};
 use protocol_tests::wait::LIMIT;
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, BrokerKind, KafkaRelease, skip_unless_barnabas};
@@ -132,12 +132,8 @@ fn a_running_kafka_can_be_taken_over_until_its_level_is_too_high() {
         ),
         0
     );
-    let request = create_request("orders", 1, &[("local.retention.ms", "5000")]);
-    assert_eq!(client.call(7, &request).topics[0].error_code, 0);
+    create_topic(&mut client, "orders", &[("local.retention.ms", "5000")]);
     let of_topic = "local.retention.ms has no effect";
-    node.wait_until("the broker has the topic", || {
-        check_brokers(&node).text.contains(of_topic)
-    });
     let newer = "supports levels after 4.4-IV2";
     let controller = ["--bootstrap-controller", &node.controller_address()];
     check_file(&node).expect(

@@ -7,10 +7,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
 use kafka_protocol::messages::{
-    AlterUserScramCredentialsRequest, ConsumerGroupHeartbeatRequest,
-    DescribeUserScramCredentialsRequest, ListGroupsRequest,
+    ConsumerGroupHeartbeatRequest, DescribeUserScramCredentialsRequest, ListGroupsRequest,
 };
 use protocol_tests::BrokerKind::{ApacheKafka, Barnabas};
 use protocol_tests::built_in_tools::run_built_in_tool;
@@ -21,6 +19,7 @@ use protocol_tests::transactions::{
     GROUP, TransactionVersion, TransactionalProducer, find_coordinator, read_committed,
     stable_offset, wait_for_state,
 };
+use protocol_tests::users::create_user;
 use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::{Connection, api_versions, group_id, str_bytes, topic_name};
 use protocol_tests::{Broker, BrokerKind, KafkaRelease, acls, skip_unless_barnabas, streams};
@@ -102,14 +101,7 @@ fn write(client: &mut Connection, name: &str) {
         client,
         [acls::acl(&format!("Allow Read Topic other-{name}"))],
     );
-    let user = ScramCredentialUpsertion::default()
-        .with_name(str_bytes(name))
-        .with_mechanism(1)
-        .with_iterations(4096)
-        .with_salt(vec![1; 16].into())
-        .with_salted_password(vec![2; 32].into());
-    let request = AlterUserScramCredentialsRequest::default().with_upsertions(vec![user]);
-    assert_eq!(client.call(0, &request).results[0].error_code, 0);
+    create_user(client, name, "secret");
 }
 
 #[track_caller]

@@ -1,10 +1,9 @@
 //! Dead-letter topics, with raw requests. Apache Kafka archives a record whose letter it cannot write.
 
 use bytes::Bytes;
-use kafka_protocol::messages::UpdateFeaturesRequest;
-use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::records::RecordBatchDecoder;
 use protocol_tests::cluster::Cluster;
+use protocol_tests::features::set_feature;
 use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::share::{
     EARLIEST, Member, QUICK_GROUPS, REJECT, RELEASE, Session, set_group_options,
@@ -12,7 +11,7 @@ use protocol_tests::share::{
 };
 use protocol_tests::topics::{create_topic, set_option};
 use protocol_tests::wait::wait_until;
-use protocol_tests::wire::{Connection, api_versions, fetch, str_bytes};
+use protocol_tests::wire::{Connection, fetch};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
 const ACCEPTS: &str = "errors.deadletterqueue.group.enable";
@@ -131,17 +130,7 @@ fn a_cluster_needs_the_level_and_writes_letters_to_a_leader_that_returns() {
     reject(&mut client, b"archived");
     wait_for_start_offset(&mut coordinator, 1);
 
-    let level = FeatureUpdateKey::default()
-        .with_feature(str_bytes("share.version"))
-        .with_max_version_level(2);
-    let request = UpdateFeaturesRequest::default().with_feature_updates(vec![level]);
-    assert_eq!(client.call(2, &request).error_code, 0);
-    wait_until("the leader has the level", || {
-        let features = client.call(4, &api_versions()).finalized_features;
-        features
-            .iter()
-            .any(|it| &*it.name == "share.version" && it.max_version_level == 2)
-    });
+    set_feature(&mut client, "share.version", 2);
     cluster.wait_until_in_sync("__share_group_state");
     cluster.stop(2);
     reject(&mut client, b"kept");

@@ -254,9 +254,7 @@ fn forwarded_requests_keep_their_client(controller: BrokerKind, broker: BrokerKi
     let codes = ["here", "elsewhere", "other"].map(|it| creation_error(&mut client, it));
     let denied = TOPIC_AUTHORIZATION_FAILED;
     assert_eq!(codes, [0, denied, denied]);
-    cluster.wait_until("the broker has the ACLs", || {
-        acls::count(&mut client) == Ok(4)
-    });
+    assert_eq!(acls::count(&mut client), Ok(4));
     assert_eq!(client.try_produce("here", b"one"), denied);
     cluster.wait_until("a topic without ACLs is created", || {
         topic_error(&mut client, "automatic") == 0

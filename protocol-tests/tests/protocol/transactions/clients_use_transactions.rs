@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::UpdateFeaturesRequest;
-use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
+use protocol_tests::features::set_feature;
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::process::RunningProgram;
 use protocol_tests::recording::functions_in;
@@ -21,7 +20,7 @@ use protocol_tests::transactions::{
     GROUP, TRANSACTION, TransactionalProducer, find_coordinator, id_in_partition, read_committed,
     stable_offset, wait_for_state,
 };
-use protocol_tests::wire::{Connection, api_versions, str_bytes};
+use protocol_tests::wire::{Connection, api_versions};
 use protocol_tests::{Broker, BrokerKind, SeededRandom};
 
 const LIMIT: Duration = Duration::from_secs(180);
@@ -63,18 +62,10 @@ fn clients_use_transaction_version_2() {
 
 #[test]
 fn clients_use_transaction_version_1() {
-    const SAFE_DOWNGRADE: i8 = 2;
     let broker = Broker::start_with(SETTINGS);
     let mut client = Connection::open(&broker);
-    let update = FeatureUpdateKey::default()
-        .with_feature(str_bytes("transaction.version"))
-        .with_max_version_level(1)
-        .with_upgrade_type(SAFE_DOWNGRADE);
-    let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
-    assert_eq!(client.call(2, &request).error_code, 0);
-    broker.wait_until("the version is 1", || {
-        transaction_version(&mut client) == Some(1)
-    });
+    set_feature(&mut client, "transaction.version", 1);
+    assert_eq!(transaction_version(&mut client), Some(1));
     check_clients_on_one_node(&broker);
 }
 
