@@ -8,15 +8,14 @@ use crate::broker::{binary, without_kafka_variables};
 use crate::process::run;
 use crate::recording::Recording;
 use crate::stock::{StockTools, ToolCall, ToolOutput, fill_in};
-use crate::tool_comparison::tools_key;
+use crate::tool_comparison::built_in_tools_key;
 use crate::tools::LIMIT;
 use crate::transcript::Transcript;
 
 /// Runs the steps with the sub-commands against a new broker, which need not run. Fails if Kafka's
 /// tools have another exit code or output for another new broker, after `normalize`.
 ///
-/// Log records and help texts are not compared. What Kafka's tools print also depends on the broker
-/// under test, such as on its list of APIs. So they run live whenever their recording differs.
+/// Log records and help texts are not compared.
 #[track_caller]
 pub fn assert_same_output_as_kafkas_tools(
     name: &str,
@@ -27,14 +26,14 @@ pub fn assert_same_output_as_kafkas_tools(
 ) {
     let broker = new_broker();
     let ours = transcribe(&broker, steps, run_step, &normalize);
-    let key = tools_key(test_source).with_source(include_str!("built_in_tools.rs"));
+    let key = built_in_tools_key(test_source).with_source(include_str!("built_in_tools.rs"));
     let recording = Recording::new(name, key.with_options(&[&broker]).with_steps(&ours));
     let live = || {
         let mut tools = StockTools::start();
         let run = |broker: &Broker, step: &ToolCall| tools.run(broker, step);
         transcribe(&new_broker(), steps, run, &normalize)
     };
-    ours.assert_same_as(&recording.read_checked_or_run(|recorded| *recorded == ours, live));
+    recording.assert_same_as_tools(&ours, live);
 }
 
 /// Runs steps that change nothing with both kinds of tools against the same broker, and fails if

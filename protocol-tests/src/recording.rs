@@ -1,14 +1,14 @@
 //! Apache Kafka's side of a comparison, recorded in `fixtures/recordings`.
 //!
-//! A recording is used only while its [`Key`] is that of the test. Otherwise Kafka runs live, so a
-//! missing or stale recording costs time and nothing else. Only `PROTOCOL_TESTS_RECORD=1` writes.
+//! A test fails if its recording is missing or has another [`Key`]. Kafka runs, and the file is
+//! written, only with `PROTOCOL_TESTS_RECORD=1`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use crc_fast::CrcAlgorithm;
 
-use crate::log_dirs::{names_in, utf8};
+use crate::log_dirs::utf8;
 use crate::transcript::Transcript;
 use crate::{Broker, BrokerKind, KafkaRelease, baseline};
 
@@ -17,13 +17,14 @@ use crate::{Broker, BrokerKind, KafkaRelease, baseline};
 pub struct Key(u64);
 
 impl Key {
-    /// Begins with the names of Kafka's jars, which contain their versions, and the major version of
-    /// Java, whose messages appear in Kafka's.
+    /// Begins with the version of the selected release, which need not be installed.
     pub fn of_kafka() -> Self {
-        let mut jars = names_in(&KafkaRelease::selected().jars());
-        jars.retain(|name| name.ends_with(".jar"));
-        let java = java_major_version().unwrap_or_default();
-        Self(0).with_data(jars.join("\n")).with_data(java)
+        Self(0).with_data(KafkaRelease::selected().version())
+    }
+
+    /// Adds the major version of Java, for a test whose own side prints messages of Java.
+    pub fn with_java(self) -> Self {
+        self.with_data(java_major_version().unwrap_or_default())
     }
 
     pub fn with_data(self, data: impl AsRef<[u8]>) -> Self {
@@ -111,7 +112,7 @@ pub fn both_sides(
         ours.map_outputs(baseline::translate_output);
     }
     let recording = Recording::new(name, key.with_steps(&ours));
-    let theirs = recording.read_or_run(|| scenario(BrokerKind::ApacheKafka));
+    let theirs = recording.read_or_record(|| scenario(BrokerKind::ApacheKafka));
     [ours, theirs]
 }
 
@@ -133,18 +134,9 @@ impl Recording {
         }
     }
 
-    /// Returns the recorded transcript if it is current, and otherwise the result of `live`.
-    pub fn read_or_run(&self, live: impl FnOnce() -> Transcript) -> Transcript {
-        self.read_checked_or_run(|_| true, live)
-    }
-
-    /// The same where the output also depends on something outside the key. A recording counts as
-    /// stale unless `is_current` accepts it.
-    pub fn read_checked_or_run(
-        &self,
-        is_current: impl FnOnce(&Transcript) -> bool,
-        live: impl FnOnce() -> Transcript,
-    ) -> Transcript {
+    /// Returns the recorded transcript, or with `--record` stores and returns the result of `live`.
+    #[track_caller]
+    pub fn read_or_record(&self, live: impl FnOnce() -> Transcript) -> Transcript {
         if self.is_recorded_again {
             let transcript = live();
             let text = self.key.header() + &transcript.to_text();
@@ -153,17 +145,26 @@ impl Recording {
         }
         let state = match fs::read_to_string(&self.file) {
             Err(_) => "missing",
-            Ok(text) => match self.parse(&text).filter(is_current) {
+            Ok(text) => match self.parse(&text) {
                 Some(transcript) => return transcript,
                 None => "stale",
             },
         };
         let name = self.file.file_name().unwrap_or_default().display();
-        println!(
-            "note: the recording {name} is {state}, so Apache Kafka runs live; \
-             `scripts/test --record` or PROTOCOL_TESTS_RECORD=1 stores it"
+        panic!(
+            "the recording {name} is {state}: run `scripts/test --record` with the name of this test"
         );
-        live()
+    }
+
+    /// Compares built-in tools with what Kafka's tools have printed for the broker under test. That
+    /// output also changes with the broker, which the key does not cover.
+    #[track_caller]
+    pub fn assert_same_as_tools(&self, ours: &Transcript, live: impl FnOnce() -> Transcript) {
+        let theirs = self.read_or_record(live);
+        if *ours != theirs && !self.is_recorded_again {
+            println!("if the broker has changed, run `scripts/test --record` for this test");
+        }
+        ours.assert_same_as(&theirs);
     }
 
     /// Returns nothing if the text has another key.
@@ -195,40 +196,35 @@ mod tests {
 
     fn directory_with_recording(key: u64, output: &str) -> TempDir {
         let directory = tempdir().unwrap();
-        recording(&directory, key, true).read_or_run(|| says(output));
+        recording(&directory, key, true).read_or_record(|| says(output));
         directory
     }
 
     #[test]
     fn a_current_recording_takes_the_place_of_kafka() {
         let directory = directory_with_recording(1, "old");
-        let read = recording(&directory, 1, false).read_or_run(|| panic!("Kafka runs"));
+        let read = recording(&directory, 1, false).read_or_record(|| panic!("Kafka runs"));
         assert_eq!(read, says("old"));
     }
 
     #[test]
-    fn without_a_recording_kafka_runs_and_nothing_is_written() {
-        let directory = tempdir().unwrap();
-        let read = recording(&directory, 1, false).read_or_run(|| says("new"));
-        assert_eq!(read, says("new"));
-        assert!(names_in(directory.path()).is_empty());
+    #[should_panic(expected = "test.txt is missing: run `scripts/test --record`")]
+    fn a_missing_recording_fails() {
+        recording(&tempdir().unwrap(), 1, false).read_or_record(|| says("new"));
     }
 
     #[test]
-    fn a_stale_recording_is_neither_used_nor_replaced() {
+    #[should_panic(expected = "test.txt is stale: run `scripts/test --record`")]
+    fn a_stale_recording_fails() {
         let directory = directory_with_recording(1, "old");
-        let [current, stale] = [1, 2].map(|key| recording(&directory, key, false));
-        assert_eq!(stale.read_or_run(|| says("new")), says("new"));
-        let rejected = current.read_checked_or_run(|_| false, || says("new"));
-        assert_eq!(rejected, says("new"));
-        assert_eq!(current.read_or_run(|| says("new")), says("old"));
+        recording(&directory, 2, false).read_or_record(|| says("new"));
     }
 
     #[test]
     fn the_flag_replaces_even_a_current_recording() {
         let directory = directory_with_recording(1, "old");
         let again = recording(&directory, 1, true);
-        assert_eq!(again.read_or_run(|| says("new")), says("new"));
+        assert_eq!(again.read_or_record(|| says("new")), says("new"));
         let text = fs::read_to_string(&again.file).unwrap();
         assert_eq!(text, "key 0000000000000001\n> step\n| new\n");
     }

@@ -28,6 +28,18 @@ impl KafkaRelease {
         SELECTED.get()
     }
 
+    /// The version that `scripts/install-test-tools` installs.
+    pub(crate) fn version(self) -> &'static str {
+        let pom = match self {
+            Self::V4_1 => include_str!("../../scripts/stock-tools/pom.xml"),
+            Self::V4_4 => include_str!("../../scripts/stock-tools/pom-4.4.xml"),
+        };
+        let (_, rest) = pom
+            .split_once("<kafka.version>")
+            .expect("it has the property");
+        rest.split_once('<').expect("the element ends").0
+    }
+
     /// The directory with the jars of this release.
     /// `PROTOCOL_TESTS_KAFKA_JARS` puts another release in the place of the newest.
     pub fn jars(self) -> PathBuf {

@@ -1,5 +1,5 @@
 //! Compares what Kafka's command-line tools print for the broker under test with what they print for
-//! Apache Kafka. The second is usually read from a [recording](crate::recording).
+//! Apache Kafka. The second is read from a [recording](crate::recording).
 
 use crate::recording::{Key, both_sides};
 use crate::stock::{StockTools, ToolCall};
@@ -37,8 +37,13 @@ impl ToolSession {
     }
 }
 
-/// The key of a test that calls tools: its source, and that of the shared steps and masks.
+/// The key of a test that runs Kafka's tools on both sides.
 pub fn tools_key(test_source: &str) -> Key {
+    built_in_tools_key(test_source).with_java()
+}
+
+/// The key of a test that runs no Java: its source, and that of the shared steps and masks.
+pub fn built_in_tools_key(test_source: &str) -> Key {
     let sources = [
         test_source,
         include_str!("../java/StockTools.java"),

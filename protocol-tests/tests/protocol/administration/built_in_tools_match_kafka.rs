@@ -316,7 +316,7 @@ fn scram_credentials_are_stored_as_by_kafka_storage() {
     let formatted = run_built_in_tool("kafka-storage", &[&format[..], &credentials].concat(), b"");
     assert_eq!(formatted.status, "0", "{}", formatted.stderr);
     let key = Key::of_kafka().with_source(SOURCE).with_options(&[&stock]);
-    let theirs = Recording::new("built_in_scram_credentials", key).read_or_run(|| {
+    let theirs = Recording::new("built_in_scram_credentials", key).read_or_record(|| {
         stock.format_with_kafka_storage(&credentials);
         last_bootstrap_records(&stock)
     });

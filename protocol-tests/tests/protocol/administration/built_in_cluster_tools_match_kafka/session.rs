@@ -8,7 +8,7 @@ use protocol_tests::built_in_tools::{run_built_in_steps, run_built_in_tool};
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::recording::Recording;
 use protocol_tests::stock::{StockTools, mask_after, mask_broker, step};
-use protocol_tests::tool_comparison::tools_key;
+use protocol_tests::tool_comparison::built_in_tools_key;
 use protocol_tests::tools::run_stock_tool;
 use protocol_tests::transcript::Transcript;
 
@@ -33,10 +33,10 @@ pub(super) fn compare(name: &str, source: &str, scenario: impl Fn(&mut Session))
         session.transcript
     };
     let ours = transcribe(None);
-    let key = tools_key(source).with_source(include_str!("session.rs"));
+    let key = built_in_tools_key(source).with_source(include_str!("session.rs"));
     let recording = Recording::new(name, key.with_steps(&ours));
     let live = || transcribe(Some(StockTools::start()));
-    ours.assert_same_as(&recording.read_checked_or_run(|recorded| *recorded == ours, live));
+    recording.assert_same_as_tools(&ours, live);
 }
 
 impl Session {
