@@ -2,7 +2,9 @@
 
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
-use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
+use kafka_protocol::messages::{
+    CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, DescribeAclsResponse,
+};
 
 use crate::BrokerKind;
 use crate::cluster::{Cluster, Roles};
@@ -95,8 +97,7 @@ fn wait_for_acl(client: &Connection, acl: &AclCreation, exists: bool) {
     });
 }
 
-/// The number of all ACLs, or the error code.
-pub fn count(client: &mut Connection) -> Result<usize, i16> {
+pub fn describe_all(client: &mut Connection) -> DescribeAclsResponse {
     let all = DescribeAclsRequest::default()
         .with_resource_type_filter(1)
         .with_resource_name_filter(None)
@@ -105,7 +106,12 @@ pub fn count(client: &mut Connection) -> Result<usize, i16> {
         .with_host_filter(None)
         .with_operation(1)
         .with_permission_type(1);
-    let response = client.call(3, &all);
+    client.call(3, &all)
+}
+
+/// The number of all ACLs, or the error code.
+pub fn count(client: &mut Connection) -> Result<usize, i16> {
+    let response = describe_all(client);
     match response.error_code {
         0 => Ok(response.resources.iter().map(|it| it.acls.len()).sum()),
         code => Err(code),

@@ -51,6 +51,7 @@ mod skip;
 pub mod slow_disk;
 pub mod stock;
 pub mod storage;
+pub mod stored_cluster;
 pub mod streams;
 pub mod telemetry;
 pub mod text;

@@ -4,6 +4,7 @@ use crate::wire::Connection;
 
 /// The API key of StreamsGroupHeartbeat.
 pub const HEARTBEAT_KEY: i16 = 88;
+const DESCRIBE_KEY: i16 = 89;
 
 /// In a flexible version: null, an empty array, and the end of a structure without tagged fields.
 const NULL: u8 = 0;
@@ -40,6 +41,19 @@ pub fn join(coordinator: &mut Connection, group: &str, topic: &str) -> i16 {
     let response = coordinator.call_flexible(HEARTBEAT_KEY, 0, &request.concat());
     let response = response.expect("the coordinator responds");
     i16::from_be_bytes([response[4], response[5]])
+}
+
+/// Returns the body of the response to StreamsGroupDescribe: epochs, topology, members and tasks.
+#[track_caller]
+pub fn describe(coordinator: &mut Connection, group: &str) -> Vec<u8> {
+    let (one_element, without_operations) = (2, 0);
+    let request = [
+        &[one_element][..],
+        &short_string(group),
+        &[without_operations, END],
+    ];
+    let response = coordinator.call_flexible(DESCRIBE_KEY, 0, &request.concat());
+    response.expect("the coordinator responds")
 }
 
 /// A compact string whose length fits one byte.

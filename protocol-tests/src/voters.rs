@@ -58,7 +58,8 @@ impl Cluster {
     }
 
     fn connect_to_active_controller(&self) -> Connection {
-        Connection::open_to_port(self.node(self.active_controller()).controller_port())
+        let node = self.node(self.active_controller());
+        Connection::open_to_address(&node.host, node.controller_port())
     }
 
     /// The quorum as its leader describes it.

@@ -2,6 +2,7 @@
 //! a data directory of each, stored by `scripts/release-folder`.
 
 mod clusters;
+mod upgrades;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
