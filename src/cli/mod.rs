@@ -39,7 +39,6 @@ use crate::base::version;
 use crate::config::BrokerConfig;
 use crate::config::markdown::options_as_markdown;
 use crate::http::metrics_as_markdown;
-use crate::os::code_pages;
 use crate::os::limits;
 use crate::server::node::Node;
 use crate::tools;
@@ -288,7 +287,6 @@ async fn run_node(config: BrokerConfig) -> ExitCode {
     let code = tokio::select! {
         () = signals.received() => ExitCode::SUCCESS,
         () = node.wait_for_failure() => ExitCode::FAILURE,
-        never = code_pages::release_after_start() => match never {},
     };
     node.stop().await;
     code

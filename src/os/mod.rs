@@ -5,7 +5,6 @@
 pub(crate) mod allocator;
 pub(crate) mod clock;
 pub(crate) mod clock_jumps;
-pub(crate) mod code_pages;
 pub(crate) mod container;
 pub(crate) mod disk;
 pub(crate) mod file_system;
