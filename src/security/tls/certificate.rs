@@ -5,6 +5,7 @@
 
 use std::net::IpAddr;
 
+use chrono::NaiveDate;
 use rustls::crypto::aws_lc_rs;
 
 use super::asn1::{self, Malformed, Reader, Value, explicit, implicit};
@@ -194,7 +195,7 @@ fn time(value: Value<'_>) -> Result<i64, Malformed> {
     }
     let number = |from: usize, to: usize| {
         let digits = digits.get(from..to).ok_or(Malformed)?;
-        digits.parse::<i64>().map_err(|_| Malformed)
+        digits.parse::<u16>().map_err(|_| Malformed)
     };
     let year = match number(0, year_length)? {
         // Two digits stand for 1950 to 2049 (RFC 5280).
@@ -203,23 +204,10 @@ fn time(value: Value<'_>) -> Result<i64, Malformed> {
         year => 2000 + year,
     };
     let part = |at: usize| number(year_length + at, year_length + at + 2);
-    let (month, day) = (part(0)?, part(2)?);
-    if !(1..=12).contains(&month) || !(1..=31).contains(&day) {
-        return Err(Malformed);
-    }
-    Ok(days_since_1970(year, month, day) * 86_400 + part(4)? * 3600 + part(6)? * 60 + part(8)?)
-}
-
-/// The days from 1970-01-01 to a date of the Gregorian calendar.
-fn days_since_1970(year: i64, month: i64, day: i64) -> i64 {
-    // Years that begin in March have their leap day at the end.
-    let (year, month) = if month > 2 {
-        (year, month - 3)
-    } else {
-        (year - 1, month + 9)
-    };
-    let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
-    year * 365 + leap_days + (month * 153 + 2) / 5 + day - 1 - 719_468
+    let date = NaiveDate::from_ymd_opt(year.into(), part(0)?.into(), part(2)?.into());
+    let days = i64::from(date.ok_or(Malformed)?.to_epoch_days());
+    let [hour, minute, second] = [part(4)?, part(6)?, part(8)?].map(i64::from);
+    Ok(days * 86_400 + hour * 3600 + minute * 60 + second)
 }
 
 #[cfg(test)]
@@ -248,6 +236,7 @@ mod tests {
             "7001010000Z",
             "700101000000",
             "701301000000Z",
+            "260230000000Z",
             "+00101000000Z",
         ] {
             assert_eq!(seconds(asn1::UTC_TIME, text), Err(Malformed), "{text}");

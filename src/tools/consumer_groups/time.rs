@@ -1,5 +1,6 @@
 //! Dates and durations in the format of ISO 8601, as `--to-datetime` and `--by-duration` have them.
 
+use chrono::NaiveDate;
 use regex_lite::Regex;
 
 use super::super::exception::Exception;
@@ -31,9 +32,8 @@ fn datetime_ms(text: &str) -> Option<i64> {
     let fields = Regex::new(pattern).ok()?.captures(text)?;
     let field = |index: usize| fields.get(index)?.as_str().parse::<i64>().ok();
     let below = |index: usize, limit: i64| field(index).filter(|value| *value < limit);
-    let year = field(1)?;
-    let month = below(2, 13).filter(|month| *month > 0)?;
-    let day = field(3).filter(|day| (1..=days_in_month(year, month)).contains(day))?;
+    let (year, month, day) = (fields[1].parse(), fields[2].parse(), fields[3].parse());
+    let date = NaiveDate::from_ymd_opt(year.ok()?, month.ok()?, day.ok()?)?;
     let (hour, minute, second) = (below(4, 24)?, below(5, 60)?, below(6, 60)?);
     let time_ms = ((hour * 60 + minute) * 60 + second) * 1000 + below(7, 1000)?;
     let offset_minutes = match fields.get(8) {
@@ -48,29 +48,7 @@ fn datetime_ms(text: &str) -> Option<i64> {
             field(8)? * 60 + sign * minutes
         }
     };
-    Some(days_since_1970(year, month, day) * DAY_MS + time_ms - offset_minutes * 60_000)
-}
-
-fn is_leap_year(year: i64) -> bool {
-    year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
-}
-
-fn days_in_month(year: i64, month: i64) -> i64 {
-    match month {
-        2 => 28 + i64::from(is_leap_year(year)),
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    }
-}
-
-/// The number of days from 1970-01-01 to a date in the Gregorian calendar.
-fn days_since_1970(year: i64, month: i64, day: i64) -> i64 {
-    let days_before = |year: i64| {
-        let last = year - 1;
-        365 * last + last.div_euclid(4) - last.div_euclid(100) + last.div_euclid(400)
-    };
-    let months: i64 = (1..month).map(|month| days_in_month(year, month)).sum();
-    days_before(year) - days_before(1970) + months + day - 1
+    Some(i64::from(date.to_epoch_days()) * DAY_MS + time_ms - offset_minutes * 60_000)
 }
 
 /// Parses `P1DT2H3M4.5S`, of which parts can be left out or negative, to milliseconds.
