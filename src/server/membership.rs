@@ -265,17 +265,21 @@ fn first_voters(config: &BrokerConfig, was_formatted: bool) -> Result<VoterIds, 
     if let count @ 2.. = config.initial_controller_count() {
         return Err(Fault::InitialControllers(count));
     }
-    let cause = misspelling(config);
+    // A misspelled option may have been meant to name the other voters.
+    let misspelled = misspelling(config);
     let servers: Vec<(&str, u16)> = config.bootstrap_controllers().collect();
-    match servers[..] {
-        [] if cause.is_none() && config.is_single_node_of_bitnami() => {}
-        [] if cause.is_some() || !config.endpoints.controller_names.is_empty() => {
-            return Err(Fault::NoVoters(cause));
+    if servers.is_empty() {
+        let expects_voters =
+            !config.endpoints.controller_names.is_empty() && !config.is_single_node_of_bitnami();
+        if expects_voters || misspelled.is_some() {
+            return Err(Fault::NoVoters(misspelled));
         }
-        [] => {}
+    } else {
         // Kafka's default file names the node itself. `format` has chosen the voters, if any.
-        [server] if is_own_controller(config, server) && !was_formatted && cause.is_none() => {}
-        _ => return Err(Fault::NotFormattedAsVoter(cause)),
+        let names_only_itself = matches!(servers[..], [only] if is_own_controller(config, only));
+        if !names_only_itself || was_formatted || misspelled.is_some() {
+            return Err(Fault::NotFormattedAsVoter(misspelled));
+        }
     }
     match config.sign_of_zookeeper_cluster() {
         Some(option) => Err(Fault::ZooKeeperCluster(option)),

@@ -164,6 +164,7 @@ impl<C: LogCopy> Observer<C> {
             .unwrap_or_default()
     }
 
+    /// Fetches from one address until a request fails or is redirected.
     async fn follow(
         &mut self,
         address: &HostAndPort,
@@ -186,9 +187,11 @@ impl<C: LogCopy> Observer<C> {
                 .and_then(|topic| topic.partitions.first());
             let partition = partition.ok_or(FetchInterruption::Invalid("it has no partition"))?;
             let leader = NodeId(partition.current_leader.leader_id.0);
+            // A controller that lags may name an older epoch than the local log has.
             self.epoch = partition.current_leader.leader_epoch.max(self.log.end().1);
             let advertised = self.address_of(leader, &response.node_endpoints);
             if let Err(refused) = check_code(partition.error_code) {
+                // A controller that does not lead refuses the fetch, and may name the leader.
                 return Err(advertised.map_or(refused, FetchInterruption::Redirected));
             }
             if !self.has_fetched {
@@ -196,15 +199,7 @@ impl<C: LogCopy> Observer<C> {
                 check_levels(connection.finalized_levels())
                     .map_err(|cause| Fault::unsupported_cluster(address, cause))?;
             }
-            let leadership = LeaderAndEpoch {
-                leader: Some(leader),
-                epoch: LeaderEpoch(self.epoch),
-            };
-            // A bootstrap server may stand for several controllers.
-            let is_of_leader = self.shared.addresses_of(leader).contains(address);
-            let reached = advertised.filter(|_| !is_of_leader);
-            self.log
-                .follow(leadership, reached.or_else(|| Some(address.clone())));
+            self.record_leader(leader, address, advertised);
             self.shared
                 .record_leader_contact(Some(partition.high_watermark));
             let log = partition.unknown_tagged_fields.get(&tags::LEADER_LOG);
@@ -219,6 +214,25 @@ impl<C: LogCopy> Observer<C> {
             (self.failures, self.has_fetched) = (0, true);
             wait = FETCH_WAIT.min(self.shared.settings.timeouts.request / 2);
         }
+    }
+
+    /// Publishes the leader that has answered at `connected`, with an address that leads to it.
+    fn record_leader(
+        &mut self,
+        leader: NodeId,
+        connected: &HostAndPort,
+        advertised: Option<HostAndPort>,
+    ) {
+        let address = match advertised {
+            // A bootstrap server may stand for several controllers.
+            Some(advertised) if !self.shared.addresses_of(leader).contains(connected) => advertised,
+            Some(_) | None => connected.clone(),
+        };
+        let leadership = LeaderAndEpoch {
+            leader: Some(leader),
+            epoch: LeaderEpoch(self.epoch),
+        };
+        self.log.follow(leadership, Some(address));
     }
 
     /// The address in a response precedes that in the log, which may lack the leader's last move.

@@ -129,18 +129,18 @@ impl Trust {
         let stated: Vec<CertificateDer<'_>> = chain.iter().map(|it| (*it.der).into()).collect();
         let (peer, intermediates) = stated.split_first().ok_or(Distrust::Damaged)?;
 
-        let chain = &chain;
-        let algorithms = self.algorithms.all.iter();
-        let algorithms: Vec<_> = algorithms
-            .map(|&algorithm| OverOriginal { algorithm, chain })
-            .collect();
-        let algorithms: Vec<_> = algorithms
-            .iter()
-            .map(|it| -> &dyn SignatureVerificationAlgorithm { it })
-            .collect();
-        let of_host = name.by_trusted;
-        let of_host = of_host.map(|host| authorities(&self.certificates, Some(host)));
-        let anchors = of_host.as_ref().unwrap_or(&self.authorities);
+        // webpki reads the restated certificates, but their signatures cover the original bytes.
+        let over_original = |&algorithm| OverOriginal {
+            algorithm,
+            chain: &chain,
+        };
+        let verifiers: Vec<_> = self.algorithms.all.iter().map(over_original).collect();
+        let algorithms: Vec<&dyn SignatureVerificationAlgorithm> =
+            verifiers.iter().map(|verifier| verifier as _).collect();
+        // The name constraints of an authority may exclude the host of this peer.
+        let authorities_of = |host| authorities(&self.certificates, Some(host));
+        let authorities_of_host = name.by_trusted.map(authorities_of);
+        let anchors = authorities_of_host.as_ref().unwrap_or(&self.authorities);
 
         let peer = EndEntityCert::try_from(peer).map_err(|error| Distrust::from(&error))?;
         let find_path = |usage: Usage| {

@@ -239,23 +239,29 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// The most records of an entry that may join those chosen so far.
+    /// Returns the most records of an entry that may join those chosen so far. Records are suspects
+    /// once they have used half of their deliveries; the first of them start `self.suspects`.
     fn allowance(&mut self, entry: &Entry) -> i64 {
-        let threshold = ((self.delivery_limit + 1) / 2).max(2);
-        let is_last = self.delivery_limit > 2 && entry.count >= self.delivery_limit - 1;
-        match &self.suspects {
-            Some((batch, left)) if *batch == entry.batch && !is_last => *left,
-            Some(_) => 0,
-            None if entry.count < threshold => i64::MAX,
-            None if !self.parts.is_empty() => 0,
-            None => {
-                let halvings = (entry.count - threshold + 1).min(62);
-                let share = (entry.batch.end - entry.batch.start) >> halvings;
-                let allowed = if is_last { 1 } else { share.max(1) };
-                self.suspects = Some((entry.batch.clone(), allowed));
-                allowed
-            }
+        let suspect_count = ((self.delivery_limit + 1) / 2).max(2);
+        let is_last_delivery = self.delivery_limit > 2 && entry.count >= self.delivery_limit - 1;
+        if let Some((batch, left)) = &self.suspects {
+            // Only records of the same batch follow suspects, and a last delivery is alone.
+            let may_follow = *batch == entry.batch && !is_last_delivery;
+            return if may_follow { *left } else { 0 };
         }
+        if entry.count < suspect_count {
+            return i64::MAX;
+        }
+        if !self.parts.is_empty() {
+            // Suspects wait for a response of their own.
+            return 0;
+        }
+        // Each further failure halves the part of the batch that is delivered together.
+        let halvings = (entry.count - suspect_count + 1).min(62);
+        let part = (entry.batch.end - entry.batch.start) >> halvings;
+        let allowed = if is_last_delivery { 1 } else { part.max(1) };
+        self.suspects = Some((entry.batch.clone(), allowed));
+        allowed
     }
 
     fn round_up(&self, end: i64) -> i64 {
