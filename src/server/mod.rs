@@ -7,6 +7,7 @@
 //! - `credentials`: the users and delegation tokens of the metadata, for logins.
 //! - `fault`: why a start fails.
 //! - `broker`: starts and stops the broker.
+//! - `broker_services`: creates its coordinators and the other services of its handlers.
 //! - `declared`: applies the declared resources while the broker starts.
 //! - `controller`: runs the active controller while this node leads the quorum.
 //! - `exit_watch`: finds proof that the process of a broker has ended.
@@ -31,6 +32,7 @@ mod assignments;
 mod authentication;
 mod authorization;
 mod broker;
+mod broker_services;
 pub(crate) mod cluster_levels;
 mod controller;
 mod credentials;

@@ -10,6 +10,7 @@ use super::broker::Broker;
 use super::cluster_levels;
 use super::credentials::{self, UsersOnDisk};
 use super::declared::Declarations;
+use super::dirs::OpenedDirectories;
 use super::event_log;
 use super::fault::Fault;
 use super::listeners::BoundListeners;
@@ -34,6 +35,7 @@ use crate::os::disk::Disk;
 use crate::os::random;
 use crate::os::tasks::{Tasks, WorkerPool};
 use crate::quorum::{self, PublishedImage, Quorum};
+use crate::security::authorizer::Authorizer;
 use crate::security::session::ListenerKind;
 use crate::security::tls::TlsListeners;
 
@@ -66,105 +68,19 @@ impl Node {
         event_log::start::log_version(&config);
         let view = Arc::new(NodeView::new(&config));
         let http = start_http_server(&config, &view).await?;
-        security_hints::warn_of_ineffective_options(&config);
-        let authorizer = authorization::new_authorizer(&config)?;
-        if let Some(warning) = config.replica_selector_warning() {
-            warn!("{warning}");
-        }
-        let declared = Declarations::read(&config, authorizer.is_some())?;
-        let id = NodeId(config.node_id);
-        let mut plan = preflight::check(&config)?;
-        let tls = TlsListeners::load(&config).and_then(|tls| {
-            tls.check_between_nodes(&config, plan.membership)?;
-            Ok(tls)
-        });
-        let tls = tls.map_err(|(listener, source)| Fault::Tls { listener, source })?;
-        let sasl = NodeSasl::load(&config, plan.membership.is_only_voter())?;
-        let mut first_records = first_records(&config, &plan, dev.is_some())?;
-        if let Some(dev) = &dev {
-            // Empty directories deserve no warning here.
-            plan.empty_dirs.clear();
-            first_records.push(Record::from(ProducerIdsRecord {
-                broker_id: NodeId(-1),
-                broker_epoch: -1,
-                next_producer_id: dev.first_producer_id,
-            }));
-        }
-        let users_on_disk = users_on_disk(&config, &plan, &sasl, &first_records)?;
-        let broker_listeners = BoundListeners::bind(&config, ListenerKind::Broker).await?;
-        let controller_listeners = BoundListeners::bind(&config, ListenerKind::Controller).await?;
-        let options = Arc::new(Options::new(config));
-        let config = options.startup_config();
-        let listener = settings::controller_listener(config);
-        let connector = settings::connector(&options, &tls, &sasl, listener);
-        Box::pin(cluster_levels::check(config, &plan, connector)).await?;
+        let (checked, inputs) = check(config, dev.as_ref()).await?;
         // Opening is the first write, so it follows all that a wrong option or a level fails.
-        let opened = dirs::open_directories(&plan)?;
-        let workers = WorkerPool::start("connections").map_err(Fault::Threads)?;
-        let (roles, tasks, listener_tasks) = (config.roles, Tasks::new(), Tasks::new());
-        tls.watch_files(&tasks);
-        sasl.start(&tasks);
-
-        view.options.set(options.clone());
-        let endpoints = controller_listeners.advertised.clone();
-        let settings = settings::quorum_settings(&options, &tls, &sasl, &opened, &plan)
-            .with_endpoints(&endpoints);
-        let connector = settings.connector.clone();
-        let quorum = Quorum::start(settings, Disk, &tasks, None).await?;
-        view.quorum.set(quorum.clone());
-        view.workers.set(workers.clone());
-        let request_stats = options
-            .startup_config()
-            .http
-            .is_some()
-            .then(RequestStats::new);
-        let advertised = broker_listeners.advertised.iter().chain(&endpoints);
-        event_log::start::log_settings(options.startup_config(), &plan, advertised, &quorum);
-        event_log::active_controller::start(id, &quorum, &tasks);
-        let lock_id = Disk.lock_id(&plan.metadata_dir.join(LOCK));
-        let random_id = random::random_uuid();
-        let parts = NodeParts {
-            id,
-            cluster_id: plan.identity.cluster_id,
-            membership: plan.membership,
-            incarnation_id: lock_id.map_or(random_id, |lock| lock.mark(random_id)),
-            lock_id,
-            options,
-            tls,
-            sasl,
-            users_on_disk,
-            quorum: quorum.clone(),
-            authorizer,
-            applied: Default::default(),
-            view,
-            request_stats,
-            workers,
-            tasks,
-            dev,
-        };
-        let mut route = ControllerRoute {
-            node_id: id,
-            location: quorum.location(),
-            connector,
-            local: None,
-        };
-        parts.view.controller_route.set(route.clone());
+        let opened = dirs::open_directories(&checked.plan)?;
+        let (parts, quorum, mut route) = join_quorum(checked, &inputs, &opened, view, dev).await?;
+        let (roles, listener_tasks) = (parts.options.startup_config().roles, Tasks::new());
         let mut registered = None;
         if roles.controller {
-            let started = controller::start(
-                &parts,
-                route.clone(),
-                first_records,
-                controller_listeners,
-                &listener_tasks,
-            );
-            route.local = Some(
-                parts
-                    .tasks
-                    .until_stopped(started)
-                    .await
-                    .ok_or_else(|| failure(&quorum))??,
-            );
+            let (records, listeners) = (inputs.first_records, inputs.controller_listeners);
+            let endpoints = listeners.advertised.clone();
+            let started =
+                controller::start(&parts, route.clone(), records, listeners, &listener_tasks);
+            let started = parts.tasks.until_stopped(started).await;
+            route.local = Some(started.ok_or_else(|| failure(&quorum))??);
             registered = Some(registration::keep_controller_registered(
                 &parts, &route, &endpoints,
             ));
@@ -174,9 +90,9 @@ impl Node {
                 &parts,
                 &route,
                 opened.dirs,
-                broker_listeners,
+                inputs.broker_listeners,
                 registered,
-                declared,
+                inputs.declared,
             ));
             let started = parts.tasks.until_stopped(started).await;
             (Some(started.ok_or_else(|| failure(&quorum))??), None)
@@ -185,15 +101,7 @@ impl Node {
             publisher.run(updates, &parts.tasks);
             (None, Some(opened.dirs))
         };
-        let event_log_tasks = Tasks::new();
-        let replicas = broker.as_ref().map(|broker| &broker.replicas);
-        event_log::partitions::start(&parts, replicas, &event_log_tasks);
-        if let Some(replicas) = replicas {
-            event_log::directories::start(replicas, &event_log_tasks);
-        }
-        info!("[KafkaRaftServer nodeId={id}] Kafka Server started");
-        // Test suites for brokers with ZooKeeper wait for this line.
-        info!("[KafkaServer id={id}] started");
+        let event_log_tasks = announce_start(&parts, broker.as_ref());
         Ok(Self {
             parts,
             quorum,
@@ -266,6 +174,160 @@ impl Node {
         drop((self.parts.view, self.locks));
         info!("[{role}Server id={}] shut down completed", self.parts.id);
     }
+}
+
+/// The options of a node and what they name, after all checks.
+struct Checked {
+    options: Arc<Options>,
+    plan: StartPlan,
+    tls: TlsListeners,
+    sasl: NodeSasl,
+    authorizer: Option<Arc<Authorizer>>,
+    users_on_disk: Option<Arc<UsersOnDisk>>,
+}
+
+/// What the controller and the broker of a node consume at their start.
+struct RoleInputs {
+    first_records: Vec<Record>,
+    controller_listeners: BoundListeners,
+    broker_listeners: BoundListeners,
+    declared: Option<Declarations>,
+}
+
+/// Reads the files that the options name, and binds the ports. It writes nothing.
+async fn check(
+    config: BrokerConfig,
+    dev: Option<&DevParts>,
+) -> Result<(Checked, RoleInputs), Fault> {
+    security_hints::warn_of_ineffective_options(&config);
+    let authorizer = authorization::new_authorizer(&config)?;
+    if let Some(warning) = config.replica_selector_warning() {
+        warn!("{warning}");
+    }
+    let declared = Declarations::read(&config, authorizer.is_some())?;
+    let mut plan = preflight::check(&config)?;
+    let tls = TlsListeners::load(&config).and_then(|tls| {
+        tls.check_between_nodes(&config, plan.membership)?;
+        Ok(tls)
+    });
+    let tls = tls.map_err(|(listener, source)| Fault::Tls { listener, source })?;
+    let sasl = NodeSasl::load(&config, plan.membership.is_only_voter())?;
+    let mut first_records = first_records(&config, &plan, dev.is_some())?;
+    if let Some(dev) = dev {
+        // Empty directories deserve no warning here.
+        plan.empty_dirs.clear();
+        first_records.push(Record::from(ProducerIdsRecord {
+            broker_id: NodeId(-1),
+            broker_epoch: -1,
+            next_producer_id: dev.first_producer_id,
+        }));
+    }
+    let users_on_disk = users_on_disk(&config, &plan, &sasl, &first_records)?;
+    let broker_listeners = BoundListeners::bind(&config, ListenerKind::Broker).await?;
+    let controller_listeners = BoundListeners::bind(&config, ListenerKind::Controller).await?;
+    let options = Arc::new(Options::new(config));
+    let config = options.startup_config();
+    let listener = settings::controller_listener(config);
+    let connector = settings::connector(&options, &tls, &sasl, listener);
+    Box::pin(cluster_levels::check(config, &plan, connector)).await?;
+
+    let checked = Checked {
+        options,
+        plan,
+        tls,
+        sasl,
+        authorizer,
+        users_on_disk,
+    };
+    let inputs = RoleInputs {
+        first_records,
+        controller_listeners,
+        broker_listeners,
+        declared,
+    };
+    Ok((checked, inputs))
+}
+
+/// Starts the threads and the metadata log, which both roles need.
+async fn join_quorum(
+    checked: Checked,
+    inputs: &RoleInputs,
+    opened: &OpenedDirectories,
+    view: Arc<NodeView>,
+    dev: Option<DevParts>,
+) -> Result<(NodeParts, Quorum, ControllerRoute), Fault> {
+    let Checked {
+        options,
+        plan,
+        tls,
+        sasl,
+        authorizer,
+        users_on_disk,
+    } = checked;
+    let workers = WorkerPool::start("connections").map_err(Fault::Threads)?;
+    let (id, tasks) = (NodeId(options.startup_config().node_id), Tasks::new());
+    tls.watch_files(&tasks);
+    sasl.start(&tasks);
+
+    view.options.set(options.clone());
+    let endpoints = &inputs.controller_listeners.advertised;
+    let settings =
+        settings::quorum_settings(&options, &tls, &sasl, opened, &plan).with_endpoints(endpoints);
+    let connector = settings.connector.clone();
+    let quorum = Quorum::start(settings, Disk, &tasks, None).await?;
+    view.quorum.set(quorum.clone());
+    view.workers.set(workers.clone());
+    let request_stats = options
+        .startup_config()
+        .http
+        .is_some()
+        .then(RequestStats::new);
+    let advertised = inputs.broker_listeners.advertised.iter().chain(endpoints);
+    event_log::start::log_settings(options.startup_config(), &plan, advertised, &quorum);
+    event_log::active_controller::start(id, &quorum, &tasks);
+    let lock_id = Disk.lock_id(&plan.metadata_dir.join(LOCK));
+    let random_id = random::random_uuid();
+    let parts = NodeParts {
+        id,
+        cluster_id: plan.identity.cluster_id,
+        membership: plan.membership,
+        incarnation_id: lock_id.map_or(random_id, |lock| lock.mark(random_id)),
+        lock_id,
+        options,
+        tls,
+        sasl,
+        users_on_disk,
+        quorum: quorum.clone(),
+        authorizer,
+        applied: Default::default(),
+        view,
+        request_stats,
+        workers,
+        tasks,
+        dev,
+    };
+    let route = ControllerRoute {
+        node_id: id,
+        location: quorum.location(),
+        connector,
+        local: None,
+    };
+    parts.view.controller_route.set(route.clone());
+    Ok((parts, quorum, route))
+}
+
+/// Logs that the node has started. Returns the tasks that log its later events.
+fn announce_start(parts: &NodeParts, broker: Option<&Broker>) -> Tasks {
+    let (id, tasks) = (parts.id, Tasks::new());
+    let replicas = broker.map(|broker| &broker.replicas);
+    event_log::partitions::start(parts, replicas, &tasks);
+    if let Some(replicas) = replicas {
+        event_log::directories::start(replicas, &tasks);
+    }
+    info!("[KafkaRaftServer nodeId={id}] Kafka Server started");
+    // Test suites for brokers with ZooKeeper wait for this line.
+    info!("[KafkaServer id={id}] started");
+    tasks
 }
 
 /// The first records of a new cluster: those of `format`, or the defaults with the users of variables.
