@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, StrBytes};
+use kafka_protocol::protocol::{Decodable, StrBytes};
 use tracing::error;
 
 use super::context::NodeContext;
@@ -21,13 +21,9 @@ use crate::net::{CloseConnection, EncodedReply};
 use crate::os::clock;
 use crate::protocol::chunk::{Chunk, Chunks};
 use crate::protocol::error::Refusal;
-use crate::protocol::fetch::FetchResponseFrame;
 use crate::protocol::frame::SIZE_LEN;
-use crate::protocol::header;
-use crate::protocol::produce::ProduceResponseFrame;
 use crate::protocol::request;
-use crate::protocol::share_fetch_frame::ShareFetchFrame;
-use crate::protocol::simple_fetch::SimpleFetchResponse;
+use crate::protocol::response::EncodeResponse;
 
 /// The execution of a request.
 pub(super) type ReplyFuture = BoxFuture<'static, Result<EncodedReply, CloseConnection>>;
@@ -64,49 +60,6 @@ pub(super) trait Refuse {
     /// Whether the request fetches records for another replica.
     fn is_replication(&self) -> bool {
         false
-    }
-}
-
-/// A response that can be encoded as a frame.
-pub(super) trait EncodeResponse: Send + 'static {
-    /// Encodes the frame: its size, the header and the body.
-    fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks>;
-}
-
-impl<T: Encodable + HeaderVersion + Send + 'static> EncodeResponse for T {
-    fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
-        let flexible = T::header_version(version) >= 1;
-        let size = 4 + usize::from(flexible) + self.compute_size(version)?;
-        let mut out = BytesMut::with_capacity(4 + size);
-        out.put_u32(size.try_into()?);
-        header::put_response_header(&mut out, correlation_id, flexible);
-        self.encode(&mut out, version)?;
-        debug_assert_eq!(out.len(), 4 + size);
-        Ok(vec![Chunk::Bytes(out.freeze())])
-    }
-}
-
-impl EncodeResponse for FetchResponseFrame {
-    fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
-        self.encode(correlation_id, version)
-    }
-}
-
-impl EncodeResponse for ShareFetchFrame {
-    fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
-        self.encode(correlation_id, version)
-    }
-}
-
-impl EncodeResponse for SimpleFetchResponse {
-    fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
-        self.encode(correlation_id, version)
-    }
-}
-
-impl EncodeResponse for ProduceResponseFrame {
-    fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
-        Ok(vec![Chunk::Bytes(self.encode(correlation_id, version)?)])
     }
 }
 

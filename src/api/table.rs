@@ -291,8 +291,9 @@ pub(super) mod tests {
     use kafka_protocol::protocol::Decodable;
 
     use super::*;
-    use crate::api::serve::{EncodeResponse, Refuse};
+    use crate::api::serve::Refuse;
     use crate::protocol::error::ErrorCode;
+    use crate::protocol::response::EncodeResponse;
 
     #[test]
     fn apis_are_sorted_by_key() {

@@ -3,6 +3,7 @@
 //! - `frame`: the frames of requests and responses.
 //! - `header`: their headers.
 //! - `request`: decodes request bodies.
+//! - `response`: encodes responses.
 //! - `text`: decodes strings that are not valid UTF-8.
 //! - `chunk`: the parts of a response, in memory or in a file.
 //! - `fetch`: Fetch responses that send records directly from log files.
@@ -39,6 +40,7 @@ pub(crate) mod process_check;
 pub(crate) mod produce;
 pub(crate) mod records;
 pub(crate) mod request;
+pub(crate) mod response;
 pub(crate) mod share_fetch_frame;
 pub(crate) mod simple_fetch;
 pub(crate) mod simple_fields;

@@ -14,12 +14,13 @@ use super::injection::{Amend, Failure, Injectable, Injection};
 use super::selection::{Part, PartKinds};
 use crate::api::context::RequestContext;
 use crate::api::response_errors::ResponseErrors;
-use crate::api::serve::{EncodeResponse, Reply};
+use crate::api::serve::Reply;
 use crate::api::throttle::ThrottledResponse;
 use crate::protocol::chunk::Chunks;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::fetch::FetchResponseFrame;
 use crate::protocol::request;
+use crate::protocol::response::EncodeResponse;
 
 /// What the table of APIs has for one that clients send.
 #[derive(Clone, Copy)]

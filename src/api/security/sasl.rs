@@ -13,11 +13,12 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::Decodable;
 
 use crate::api::context::NodeContext;
-use crate::api::serve::{EncodeResponse, Refuse, Reply};
+use crate::api::serve::{Refuse, Reply};
 use crate::protocol::chunk::Chunks;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::header::RequestPrefix;
 use crate::protocol::request;
+use crate::protocol::response::EncodeResponse;
 
 /// Refuses to choose a SASL mechanism outside of a login.
 pub(in crate::api) async fn handshake(
