@@ -202,6 +202,9 @@ const SIMULATION: &[&str] = &["sim", "os/sim", "os/sim_disk.rs"];
 /// Directories whose faults are enums, which only the layers above them turn into Kafka's error codes.
 const WITHOUT_ERROR_CODES: &[&str] = &["log", "replica"];
 
+/// A rejected batch is no fault of the node, so the log has the answer to its producer.
+const REJECTED_BATCHES: &str = "log/refusal.rs";
+
 /// Modules that only compute: they use no async runtime, do not wait and do not access the system.
 const PURE_MODULES: &[&str] = &[
     "base",
@@ -344,7 +347,9 @@ fn every_impl_is_in_the_directory_of_its_trait_or_of_one_of_its_types() {
 fn only_the_api_knows_the_error_codes_of_faults() {
     let modules = MODULES.values();
     let wrong = modules.filter(|module| {
-        is_in(&module.file, WITHOUT_ERROR_CODES) && module.code.contains("ErrorCode")
+        is_in(&module.file, WITHOUT_ERROR_CODES)
+            && module.file != REJECTED_BATCHES
+            && module.code.contains("ErrorCode")
     });
     assert_none(wrong.map(|module| format!("{} has ErrorCode", module.file)));
 }

@@ -12,6 +12,7 @@
 //! - [`record_count`]: counts the records that consumers get
 //! - [`validator`]: checks a batch before a leader appends it
 //! - [`rejection`]: why a batch is not appended
+//! - [`refusal`]: the answer to the producer of such a batch
 //! - [`prepare`]: stores directory and topic id before a batch
 //! - [`epoch_file`]: stores the leader epochs
 //! - [`roll`]: starts a new segment
@@ -70,6 +71,7 @@ pub(crate) mod record_ages;
 mod record_count;
 mod record_time;
 pub(crate) mod recovery;
+pub(crate) mod refusal;
 pub(crate) mod rejection;
 mod resume_points;
 pub(crate) mod retention;

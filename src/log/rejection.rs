@@ -1,4 +1,4 @@
-//! Why a leader does not append a batch. `api::errors` maps each reason to the error code and the
+//! Why a leader does not append a batch. `refusal` maps each reason to the error code and the
 //! message that its producer gets.
 
 use crate::protocol::records::batch::BadBatch;

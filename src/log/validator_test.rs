@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use super::*;
-use crate::api::errors::rejected_batch;
+use crate::log::refusal::rejected_batch;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::records::control::ControlRecord;
 use crate::protocol::records::record::validate_records;

@@ -13,11 +13,12 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::traffic;
 use crate::api::context::RequestContext;
-use crate::api::errors::{partition_error, rejected_batch};
+use crate::api::errors::partition_error;
 use crate::api::serve::Reply;
 use crate::api::text::{to_str_bytes, topic_name};
 use crate::base::{LeaderEpoch, TopicId};
 use crate::log::log::LogAppendInfo;
+use crate::log::refusal::rejected_batch;
 use crate::log::rejection::{RecordError, Rejection};
 use crate::metadata::image::topics::Topic;
 use crate::protocol::error::{ErrorCode, Refusal};
