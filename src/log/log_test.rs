@@ -508,9 +508,13 @@ fn a_closed_segment_is_not_kept_open() {
     for _ in 0..400 {
         append(&mut log, &batch(1, 300));
     }
-    let count = Disk.list("/proc/self/fd".as_ref()).unwrap().len();
+    // Other tests of this process have open files too.
+    let own = dir.path().canonicalize().unwrap();
+    let descriptors = std::fs::read_dir("/proc/self/fd").unwrap();
+    let files = descriptors.filter_map(|entry| entry.ok()?.path().read_link().ok());
+    let count = files.filter(|file| file.starts_with(&own)).count();
     assert!(log.reader().segment_infos().len() > 50);
-    assert!(count < 150, "{count} descriptors are open");
+    assert!((1..150).contains(&count), "{count} descriptors are open");
 }
 
 /// Regression test for KAFKA-7866.
