@@ -109,9 +109,9 @@ impl From<io::Error> for LoginFailure {
 }
 
 /// One login on one connection.
-pub(super) struct Login<'a, S> {
+pub(super) struct Login<'a> {
     pub(super) socket: Socket<'a>,
-    pub(super) service: &'a S,
+    pub(super) service: &'a dyn Service,
     pub(super) authentication: &'a Authentication,
     pub(super) session: &'a Arc<Session>,
     pub(super) log_limit: &'a LogLimit,
@@ -123,7 +123,7 @@ pub(super) struct Login<'a, S> {
 /// Where the response to a message goes; `None` after SaslHandshake v0.
 type Framing = Option<RequestPrefix>;
 
-impl<'a, S: Service> Login<'a, S> {
+impl<'a> Login<'a> {
     pub(super) async fn run(mut self, renewal: Option<Renewal>) -> Result<LoggedIn, LoginFailure> {
         tokio::select! {
             biased;

@@ -102,8 +102,8 @@ impl From<LoginFailure> for EndReason {
 }
 
 /// What all connections of one listener share.
-pub(super) struct ListenerContext<S> {
-    pub(super) service: Arc<S>,
+pub(super) struct ListenerContext {
+    pub(super) service: Arc<dyn Service>,
     pub(super) budget: Arc<RequestBudget>,
     pub(super) queued_responses_max: usize,
     pub(super) tasks: Tasks,
@@ -116,7 +116,7 @@ pub(super) struct ListenerContext<S> {
     pub(super) stats: Arc<ListenerStats>,
 }
 
-impl<S: Service> ListenerContext<S> {
+impl ListenerContext {
     /// Executes the leading requests that need no waiting, and queues their replies. Returns their
     /// number, or `None` if the first request needs a handler.
     fn execute_immediately(
@@ -148,10 +148,10 @@ impl<S: Service> ListenerContext<S> {
 }
 
 /// Serves a connection until it ends, and logs the reason.
-pub(super) async fn serve_connection<S: Service>(
+pub(super) async fn serve_connection(
     guard: ConnectionGuard,
     session: Arc<Session>,
-    context: Arc<ListenerContext<S>>,
+    context: Arc<ListenerContext>,
 ) {
     let mut connection = Connection {
         guard,
@@ -219,12 +219,12 @@ fn log_end(session: &Session, end: &EndReason) {
     }
 }
 
-struct Connection<S> {
+struct Connection {
     guard: ConnectionGuard,
     transport: Transport,
     session: Arc<Session>,
     session_limit: Option<Box<LimitedSession>>,
-    context: Arc<ListenerContext<S>>,
+    context: Arc<ListenerContext>,
     frames: FrameBuffer,
     /// The reservation for the next request frame, made as soon as the frame's size is known.
     reserved_bytes: Option<ReservedBytes>,
@@ -252,7 +252,7 @@ enum NextFrame {
     OverBudget,
 }
 
-impl<S: Service> Connection<S> {
+impl Connection {
     /// Performs the TLS handshake and the SASL login. Returns whether they have succeeded.
     async fn identify_client(&mut self) -> bool {
         let identified = match self.accept_tls().await {

@@ -117,7 +117,7 @@ pub(in crate::net) async fn register_connection(
     (guard, Arc::new(session))
 }
 
-pub(in crate::net) fn listener_context() -> Arc<ListenerContext<EchoService>> {
+pub(in crate::net) fn listener_context() -> Arc<ListenerContext> {
     Arc::new(ListenerContext {
         service: Arc::new(EchoService),
         budget: RequestBudget::new(-1, 1),

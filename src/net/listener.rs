@@ -62,9 +62,9 @@ impl Listener {
 
     /// Starts a task that accepts connections until the node stops. With `tls`, clients must use TLS;
     /// with `authentication`, they must log in. Returns the counters of the listener.
-    pub(crate) fn serve<S: Service>(
+    pub(crate) fn serve(
         self,
-        service: Arc<S>,
+        service: Arc<dyn Service>,
         group: ListenerGroup,
         tls: Option<Arc<ListenerTls>>,
         authentication: Option<Authentication>,
@@ -107,14 +107,14 @@ impl Listener {
 }
 
 /// The state of the task that accepts the connections of a listener.
-struct Acceptor<S> {
+struct Acceptor {
     listener: Listener,
     group: ListenerGroup,
     is_protected: bool,
-    context: Arc<ListenerContext<S>>,
+    context: Arc<ListenerContext>,
 }
 
-impl<S: Service> Acceptor<S> {
+impl Acceptor {
     async fn accept_connections(self) {
         let mut rules =
             CurrentLimits::read_options(self.group.options.current(), &self.listener.name).await;
