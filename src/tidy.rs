@@ -387,3 +387,41 @@ fn no_unfinished_code_is_left() {
         found.map(move |word| format!("{file} has {word}"))
     }));
 }
+
+#[test]
+fn no_logger_takes_its_name_from_its_file() {
+    let macros = ["error", "warn", "info", "debug", "trace"];
+    assert_none(MODULES.values().flat_map(|module| {
+        let used = module.uses.iter().map(|it| &it.path);
+        let paths = used.chain(&module.mentions).filter(
+            |path| matches!(&path[..], [home, name] if home == "tracing" && macros.contains(&&**name)),
+        );
+        paths.map(|path| format!("{} has {}; use base::logging", module.file, path.join("::")))
+    }));
+}
+
+/// Returns each text between `start` and the next double quote.
+fn quoted_after<'a>(text: &'a str, start: &'a str) -> impl Iterator<Item = &'a str> {
+    text.split(start)
+        .skip(1)
+        .filter_map(|rest| rest.split('"').next())
+}
+
+#[test]
+fn every_alias_and_every_logger_of_kafka_leads_to_a_logger_or_a_layer() {
+    let loggers = FILES
+        .values()
+        .flat_map(|text| quoted_after(text, ": &str = \"barnabas::"));
+    let loggers: Vec<_> = loggers.collect();
+    for (file, start) in [
+        ("cli/logger_aliases.rs", "\", \""),
+        ("api/admin/loggers.rs", "\"barnabas::"),
+    ] {
+        let names: Vec<_> = quoted_after(&FILES[file], start).collect();
+        assert!(names.len() > 10, "{file} has only {names:?}");
+        let exists =
+            |name: &str| loggers.contains(&name) || MODULES.contains_key(&vec![name.into()]);
+        let missing = names.into_iter().filter(|name| !exists(name));
+        assert_none(missing.map(|name| format!("{file} names the missing logger {name}")));
+    }
+}

@@ -7,11 +7,11 @@ use std::time::Duration;
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::protocol::{Message, StrBytes};
-use tracing::warn;
 
 use super::context::{NodeServices, RequestContext};
 use super::state::creation_failures::CreationFailures;
 use super::text::topic_name;
+use crate::base::logging::warn;
 use crate::client::ControllerChannel;
 use crate::config::release::Release;
 use crate::config::{BrokerConfig, Membership};
@@ -21,6 +21,8 @@ use crate::metadata::names;
 use crate::os::clock;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::audit::Change;
+
+const LOGGER: &str = "barnabas::api::auto_creation";
 
 /// The longest time in milliseconds that the request of a client waits for the creation.
 const TIMEOUT_MS: u16 = 3000;

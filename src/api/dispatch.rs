@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tracing::{Level, debug, enabled};
+use tracing::{Level, enabled};
 
 use super::admin::loggers::REQUEST_LOG_TARGET;
 use super::context::{NodeContext, NodeServices, RequestContext};
@@ -18,6 +18,7 @@ use super::text::to_str_bytes;
 use super::throttle::ClientThrottle;
 use super::versions;
 use super::workers::{BrokerHandles, WorkerServices};
+use crate::base::logging::debug;
 use crate::net::{CloseConnection, EncodedReply, Received, Replies};
 use crate::os::per_worker::WorkerRef;
 use crate::protocol::header::{self, RequestPrefix};
@@ -27,6 +28,8 @@ use crate::protocol::simple_produce::{PRODUCE_KEY, ProduceTarget};
 use crate::quorum::PublishedImage;
 use crate::security::acl::{Operation, Resource};
 use crate::security::session::Session;
+
+const LOGGER: &str = REQUEST_LOG_TARGET;
 
 pub(super) fn call_broker(
     apis: &[Api],
@@ -98,7 +101,7 @@ pub(super) fn call_broker_immediately(
         immediate_context(find_api(apis, key)?, handles, session, version, client_id)
     };
     if let Some(target) = ProduceTarget::of_first_frame(received.bytes) {
-        if enabled!(target: REQUEST_LOG_TARGET, Level::DEBUG) {
+        if enabled!(target: LOGGER, Level::DEBUG) {
             return None;
         }
         let ctx = context(PRODUCE_KEY, target.version, target.client_id)?;
@@ -115,7 +118,6 @@ pub(super) fn call_broker_immediately(
 
 fn log_request(ctx: &NodeContext, correlation_id: i32) {
     debug!(
-        target: REQUEST_LOG_TARGET,
         api = ctx.api_name,
         version = ctx.version,
         correlation_id,

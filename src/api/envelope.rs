@@ -7,17 +7,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::{Buf, Bytes};
 use kafka_protocol::messages::{DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse};
-use tracing::warn;
 
 use super::controller::{ControllerContext, RequestOrigin};
 use super::definition::{Api, find_api};
 use super::dispatch::call_controller;
 use super::serve::response_bytes;
+use crate::base::logging::warn;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::header::RequestPrefix;
 use crate::protocol::{request, tags};
 use crate::security::principal::Principal;
 use crate::security::session::Session;
+
+const LOGGER: &str = "barnabas::api::envelope";
 
 /// Executes the request in an Envelope with its handler in `apis`.
 pub(super) async fn open(

@@ -11,11 +11,11 @@ use kafka_protocol::messages::{
     EnvelopeRequest,
 };
 use kafka_protocol::protocol::{Encodable, Request};
-use tracing::warn;
 
 use super::context::{NodeContext, RequestContext, wait_until_applied};
 use super::serve::Reply;
 use super::text::to_str_bytes;
+use crate::base::logging::warn;
 use crate::client::ControllerChannel;
 use crate::client::encoding::{decode_response, encode_request};
 use crate::os::clock;
@@ -23,6 +23,8 @@ use crate::os::node_denial::NodeDenialLog;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::tags;
 use crate::security::principal::Principal;
+
+const LOGGER: &str = "barnabas::api::forward";
 
 /// How long a request waits for an active controller, as in Kafka.
 const FORWARDING_TIMEOUT: Duration = Duration::from_secs(60);

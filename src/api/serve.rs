@@ -10,13 +10,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use kafka_protocol::protocol::{Decodable, StrBytes};
-use tracing::error;
 
 use super::context::NodeContext;
 use super::response_errors::ResponseErrors;
 use super::stats::RequestMeter;
 use super::summary::RequestSummary;
 use super::throttle::{ClientThrottle, ThrottledResponse};
+use crate::base::logging::error;
 use crate::net::{CloseConnection, EncodedReply};
 use crate::os::clock;
 use crate::protocol::chunk::{Chunk, Chunks};
@@ -24,6 +24,8 @@ use crate::protocol::error::Refusal;
 use crate::protocol::frame::SIZE_LEN;
 use crate::protocol::request;
 use crate::protocol::response::EncodeResponse;
+
+const LOGGER: &str = "barnabas::api::serve";
 
 /// The execution of a request.
 pub(super) type ReplyFuture = BoxFuture<'static, Result<EncodedReply, CloseConnection>>;

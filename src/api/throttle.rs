@@ -30,9 +30,9 @@ use kafka_protocol::messages::{
 use kafka_protocol::messages::{AlterClientQuotasResponse, ProduceRequest};
 use kafka_protocol::protocol::Request;
 use parking_lot::Mutex;
-use tracing::debug;
 
 use super::summary::RequestSummary;
+use crate::base::logging::debug;
 use crate::os::clock;
 use crate::protocol::fetch::FetchResponseFrame;
 use crate::protocol::newer::add_voter::AddRaftVoterResponse;
@@ -57,6 +57,8 @@ use crate::protocol::voter::VoterMessageResponse;
 use crate::security::quota::clients::{ClientQuotas, THROTTLING_MAX};
 use crate::security::quota::mutations::MutationQuota;
 use crate::security::session::Session;
+
+const LOGGER: &str = "barnabas::api::throttle";
 
 /// A response that may tell the client its throttle time.
 pub(super) trait ThrottledResponse {

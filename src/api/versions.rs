@@ -12,7 +12,6 @@ use kafka_protocol::messages::api_versions_response::{
     ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
 };
 use kafka_protocol::protocol::StrBytes;
-use tracing::info;
 
 use super::context::NodeContext;
 use super::definition::Api;
@@ -20,6 +19,7 @@ use super::serve::Refuse;
 use super::state::client_metrics::cut_property;
 use super::text::to_str_bytes;
 use crate::base::NodeId;
+use crate::base::logging::info;
 use crate::metadata::image::features::KRAFT_VERSION;
 use crate::metadata::support::SUPPORTED_FEATURES;
 use crate::protocol::error::{ErrorCode, Refusal};
@@ -28,6 +28,8 @@ use crate::protocol::process_check::ProcessCheck;
 use crate::protocol::tags;
 use crate::quorum::LeaderContact;
 use crate::security::session::{ClientSoftware, ListenerKind};
+
+const LOGGER: &str = "barnabas::api::versions";
 
 /// The first version with the name of the client's software, and with features.
 const FIRST_VERSION_WITH_SOFTWARE_NAME: i16 = 3;

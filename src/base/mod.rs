@@ -1,6 +1,6 @@
 //! What all other modules use: ids, deadlines, back-offs, rates, histograms, variable-length
-//! integers, a hash, regular expressions of RE2 and Java, short lists of names for the log, a map
-//! that is cheap to clone, and the version.
+//! integers, a hash, regular expressions of RE2 and Java, macros and short lists for the log, a
+//! map that is cheap to clone, and the version.
 //!
 //! This module does no I/O, reads no clock and uses no random numbers, except to seed hash maps.
 
@@ -10,6 +10,7 @@ pub(crate) mod histogram;
 pub(crate) mod ids;
 pub(crate) mod java_regex;
 mod lock_id;
+pub(crate) mod logging;
 pub(crate) mod murmur2;
 pub(crate) mod rate;
 pub(crate) mod re2;

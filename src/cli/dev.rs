@@ -7,15 +7,17 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use tracing::warn;
 
 use super::settings::{self, StartArgs};
 use super::signals::StopSignals;
+use crate::base::logging::warn;
 use crate::config::listeners::HttpAddress;
 use crate::dev::{
     Cluster, ControlServer, DataLocation, NodeOptions, Ports, check_metrics_ports, parse_host,
 };
 use crate::os::disk::Disk;
+
+const LOGGER: &str = "barnabas::cli::dev";
 
 /// Each node has threads and files of its own.
 const NODES_MAX: i64 = 32;

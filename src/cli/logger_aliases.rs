@@ -1,7 +1,6 @@
-//! Other names for modules in `BARNABAS_LOG`. The logger of a message is the path of its module, so
-//! a file that logs gets a row here when it moves, and the filters of operators keep their effect.
+//! The names of loggers in earlier releases, which keep their effect in `BARNABAS_LOG`.
 
-/// Each former path below `barnabas::`, with the present one.
+/// Each former name below `barnabas::`, with the present one.
 #[rustfmt::skip]
 const ALIASES: &[(&str, &str)] = &[
     ("api::creation_failures", "api::state::creation_failures"),
@@ -43,23 +42,4 @@ pub(super) fn with_aliases(entry: &str) -> impl Iterator<Item = String> {
     let aliases = ALIASES.iter().filter(has_left);
     let aliases = aliases.map(move |(_, present)| format!("barnabas::{present}{level}"));
     std::iter::once(entry.to_owned()).chain(aliases)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use super::*;
-
-    #[test]
-    fn every_alias_leads_to_a_file() {
-        let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-        for (_, present) in ALIASES {
-            let path = src.join(present.replace("::", "/"));
-            assert!(
-                path.is_dir() || path.with_extension("rs").is_file(),
-                "{present}"
-            );
-        }
-    }
 }

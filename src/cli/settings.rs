@@ -6,8 +6,8 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use tracing::{info, warn};
 
+use crate::base::logging::{info, warn};
 use crate::config::listeners::HttpAddress;
 use crate::config::origin::{self, DirectoryState, Origin, Setting};
 use crate::config::properties::{self, DEFAULT_DATA_DIR};
@@ -19,6 +19,8 @@ use crate::config::{
 };
 use crate::os::disk::Disk;
 use crate::security::config_providers::Providers;
+
+const LOGGER: &str = "barnabas::cli::settings";
 
 /// Options are read from the file, then from KAFKA_* variables (KAFKA_LOG_DIRS sets log.dirs), then
 /// from --override; later values replace earlier ones. `barnabas options` describes all options.

@@ -3,9 +3,11 @@
 use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tracing::info;
 
+use crate::base::logging::info;
 use crate::os::signals::is_hangup_ignored;
+
+const LOGGER: &str = "barnabas::cli::signals";
 
 /// The handlers of SIGTERM, SIGINT and SIGHUP.
 pub(super) struct StopSignals {

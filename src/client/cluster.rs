@@ -12,14 +12,16 @@ use kafka_protocol::messages::{
     MetadataResponse, TopicName,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
-use tracing::warn;
 
 use super::connection::Connection;
 use super::error::ClientError;
 use super::security::Security;
 use crate::base::Backoff;
+use crate::base::logging::warn;
 use crate::os::{clock, net};
 use crate::protocol::error::ErrorCode;
+
+const LOGGER: &str = "barnabas::client::cluster";
 
 /// The id of a broker whose id is not known yet.
 const BOOTSTRAP_ID: i32 = -1;

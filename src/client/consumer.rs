@@ -11,18 +11,20 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
-use tracing::{info, warn};
 use uuid::Uuid;
 
 use super::cluster::{Cluster, Target};
 use super::connection::Connection;
 use super::error::ClientError;
+use crate::base::logging::{info, warn};
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::records::any_batch::{AnyBatch, AnyBatches};
 use crate::protocol::records::batch::{Batch, TimestampType};
 use crate::protocol::records::control::ControlRecord;
 use crate::protocol::records::record::Records;
+
+const LOGGER: &str = "barnabas::client::consumer";
 
 /// The timestamps that stand for the first and for the next offset in ListOffsets.
 pub(crate) const EARLIEST: i64 = -2;

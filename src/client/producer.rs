@@ -9,11 +9,11 @@ use kafka_protocol::messages::{
     InitProducerIdRequest, MetadataResponse, ProduceRequest, ProducerId, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
-use tracing::warn;
 use uuid::Uuid;
 
 use super::cluster::{Cluster, Target};
 use super::error::ClientError;
+use crate::base::logging::warn;
 use crate::base::murmur2::murmur2;
 use crate::base::varint;
 use crate::os::{clock, random};
@@ -22,6 +22,8 @@ use crate::protocol::records::batch::{Batch, HEADER_LEN, add_sequence};
 use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::compress::Compression;
 use crate::protocol::records::record::Records;
+
+const LOGGER: &str = "barnabas::client::producer";
 
 const BACKOFF: Duration = Duration::from_millis(100);
 

@@ -10,7 +10,6 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::future::{BoxFuture, join, join_all};
 use futures_util::stream::FuturesUnordered;
-use tracing::warn;
 
 use super::cluster::Cluster;
 use super::connection::Connection;
@@ -20,11 +19,14 @@ use super::group_coordinator::GroupError;
 use super::share_member::{ShareMember, SharePartition};
 use super::share_session::{Acknowledgement, ShareSession};
 use crate::base::TopicId;
+use crate::base::logging::warn;
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::newer::share_fetch::{
     ShareFetchPartitionResponse, ShareFetchRequest, ShareFetchResponse,
 };
+
+const LOGGER: &str = "barnabas::client::share_consumer";
 
 /// The time to wait before leaders are looked up again.
 const BACKOFF: Duration = Duration::from_millis(100);

@@ -4,8 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use tracing::{info, warn};
-
+use crate::base::logging::{info, warn};
 use crate::base::{DirectoryId, NodeId};
 use crate::machine::Now;
 use crate::metadata::image::brokers::{BrokerRegistration, SupportedLevels};
@@ -25,6 +24,8 @@ use super::requests::{
 };
 use super::sessions::{BrokerControlState, is_caught_up};
 use super::state::{BrokerTransition, ControllerState};
+
+const LOGGER: &str = "barnabas::controller::brokers";
 
 const FENCE: i8 = 1;
 const UNFENCE: i8 = -1;

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tracing::warn;
-
+use crate::base::logging::warn;
 use crate::base::{DirectoryId, NodeId, TopicId};
 use crate::metadata::image::brokers::EMPTY;
 use crate::metadata::record::Record;
@@ -14,6 +13,8 @@ use super::brokers::registration_change_record;
 use super::decision::{ControllerResult, Decision};
 use super::requests::{AssignReplicas, Heartbeat, PartitionResultsById};
 use super::state::{BrokerTransition, ControllerState};
+
+const LOGGER: &str = "barnabas::controller::directories";
 
 impl ControllerState {
     /// Handles failed log directories that a broker reports: their replicas leave the ISR. Returns

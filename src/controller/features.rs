@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use tracing::warn;
-
 use crate::base::NodeId;
+use crate::base::logging::warn;
 use crate::config::order;
 use crate::config::share::DEAD_LETTER_TOPIC;
 use crate::metadata::image::brokers::SupportedLevels;
@@ -20,6 +19,8 @@ use crate::protocol::error::{ErrorCode, Refusal};
 use super::decision::{ControllerResult, Decision};
 use super::requests::{FeatureUpdate, UpdateFeatures, UpgradeType};
 use super::state::ControllerState;
+
+const LOGGER: &str = "barnabas::controller::features";
 
 /// Dependencies between features: (feature, level, required feature, its minimum level). The
 /// feature can have this level or a higher one only if the required feature has its minimum level.

@@ -73,18 +73,19 @@ mod topics_test;
 use std::sync::Arc;
 use std::time::Instant;
 
-use tracing::error;
-
 use self::audit::{AuditEntry, PartitionChanges};
 use self::decision::{ControllerResult, Decision};
 use self::requests::{Answer, Event};
 use self::sessions::Deadline;
 use self::state::{ControllerSettings, ControllerState};
+use crate::base::logging::error;
 use crate::machine::{Machine, Now, Outcome, RequestId};
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::features::KRAFT_VERSION;
 use crate::metadata::record::Record;
 use crate::protocol::error::Refusal;
+
+const LOGGER: &str = "barnabas::controller";
 
 pub(crate) struct Controller {
     state: ControllerState,

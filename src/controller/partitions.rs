@@ -3,9 +3,8 @@
 
 use std::time::Duration;
 
-use tracing::{info, warn};
-
 use crate::base::NodeId;
+use crate::base::logging::{info, warn};
 use crate::machine::Now;
 use crate::metadata::image::topics::{LeaderRecovery, Partition, Topic};
 use crate::metadata::record::{NO_LEADER_CHANGE, PartitionChangeRecord, Record};
@@ -19,6 +18,8 @@ use super::requests::{
 };
 use super::sessions::Deadline;
 use super::state::{ControllerState, MAX_ELECTIONS};
+
+const LOGGER: &str = "barnabas::controller::partitions";
 
 impl ControllerState {
     /// Handles AlterPartition: a leader requests a new ISR for its partitions.

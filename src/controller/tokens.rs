@@ -4,8 +4,7 @@
 //! A token is valid up to its expiry time, which its owner and its renewers can move up to its
 //! maximum time. All sums of times saturate.
 
-use tracing::info;
-
+use crate::base::logging::info;
 use crate::machine::Now;
 use crate::metadata::record::{DelegationTokenRecord, Record, RemoveDelegationTokenRecord};
 use crate::metadata::version::MetadataVersion;
@@ -18,6 +17,8 @@ use super::decision::{ControllerResult, Decision};
 use super::requests::{AgeTokens, CreateToken, CreatedToken, ExpireToken, RenewToken};
 use super::sessions::Deadline;
 use super::state::ControllerState;
+
+const LOGGER: &str = "barnabas::controller::tokens";
 
 /// The number of expired tokens that one batch removes (MAX_RECORDS_PER_EXPIRATION in Kafka).
 const MAX_REMOVALS: usize = 1_000;

@@ -9,8 +9,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tracing::error;
-
 use super::group::consumer::subscription::resolve_regexes;
 use super::group::records::{GroupRecord, KEY_STRING_BYTES_MAX};
 use super::group::requests::{
@@ -24,6 +22,7 @@ use super::journal;
 use super::shards::{ShardOptions, Shards};
 use super::share_changes;
 use super::share_state::Persister;
+use crate::base::logging::error;
 use crate::base::{NodeId, TopicId};
 use crate::config::BrokerConfig;
 use crate::config::options::Options;
@@ -39,6 +38,8 @@ use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::records::compress::{Codec, Compression};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
+
+const LOGGER: &str = "barnabas::coordinator::group_coordinator";
 
 /// Sends requests to the groups whose partitions this node leads.
 pub(crate) struct GroupCoordinator {

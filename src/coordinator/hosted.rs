@@ -1,8 +1,11 @@
 //! What a state machine must provide to run in the runtime of coordinators.
 
 use super::entry::{JournalEntry, StoredRecord};
+use crate::base::logging::error;
 use crate::machine::handle::WeakHandle;
 use crate::machine::{Machine, Now};
+
+const LOGGER: &str = "barnabas::coordinator::hosted";
 
 /// A state machine that keeps its records in the partitions of an internal topic.
 pub(super) trait Hosted:
@@ -35,6 +38,6 @@ pub(super) trait Hosted:
 
     /// Logs that a change is late, although the requests after it assume that it was applied.
     fn log_late_change(_change: &Self::Event) {
-        tracing::error!("a change of all {} is not applied yet", Self::CONTENT);
+        error!("a change of all {} is not applied yet", Self::CONTENT);
     }
 }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::entry::{JournalEntry, Producer, StoredRecord};
 use crate::base::LeaderEpoch;
+use crate::base::logging::error;
 use crate::machine::journal::{CommitFuture, Journal, LeadershipLost, NotAppended};
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
@@ -18,6 +19,8 @@ use crate::protocol::records::control::ControlRecord;
 use crate::replica::fault::PartitionFault;
 use crate::replica::partition::{LeaderAppendError, Partition, commit};
 use crate::replica::{ProducerFault, RejectionReason, TransactionVerification};
+
+const LOGGER: &str = "barnabas::coordinator::journal";
 
 /// The base sequence of transaction markers (`RecordBatch.NO_SEQUENCE`).
 const NO_SEQUENCE: i32 = -1;
@@ -136,7 +139,7 @@ impl<R: StoredRecord> PartitionJournal<R> {
         match why {
             LeaderAppendError::Rejected(rejection) => {
                 let partition = &self.partition.name;
-                tracing::error!(%partition, ?rejection, "the log rejected records of a coordinator");
+                error!(%partition, ?rejection, "the log rejected records of a coordinator");
                 NotAppended::Refused(ErrorCode::UnknownServerError)
             }
             LeaderAppendError::Unavailable(_)

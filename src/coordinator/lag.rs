@@ -10,9 +10,9 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::list_offsets_response::ListOffsetsPartitionResponse;
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
-use tracing::warn;
 
 use super::leaders::{ImageSource, LeaderConnections};
+use crate::base::logging::warn;
 use crate::base::{FastMap, NodeId, TopicPartition};
 use crate::client::{ConnectionPool, NodeConnector};
 use crate::os::clock;
@@ -20,6 +20,8 @@ use crate::protocol::error::ErrorCode;
 use crate::protocol::tags::{self, RECORD_TIMESTAMPS};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
+
+const LOGGER: &str = "barnabas::coordinator::lag";
 
 /// How long a lookup waits for another broker or for the disk. Later values remain unknown.
 const TIMEOUT: Duration = Duration::from_secs(1);

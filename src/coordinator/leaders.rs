@@ -6,13 +6,15 @@ use std::time::{Duration, Instant};
 
 use kafka_protocol::protocol::Request;
 use parking_lot::Mutex;
-use tracing::debug;
 
 use crate::base::NodeId;
+use crate::base::logging::debug;
 use crate::client::{ConnectionPool, HostAndPort};
 use crate::metadata::image::MetadataImage;
 use crate::os::clock;
 use crate::os::node_denial::NodeDenialLog;
+
+const LOGGER: &str = "barnabas::coordinator::leaders";
 
 /// Returns the newest cluster metadata.
 pub(crate) type ImageSource = Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;

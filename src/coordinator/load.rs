@@ -8,6 +8,7 @@ use bytes::Bytes;
 use super::entry::{JournalEntry, Producer, StoredRecord};
 use super::hosted::Hosted;
 use crate::base::ProducerId;
+use crate::base::logging::warn;
 use crate::os::clock;
 use crate::protocol::records::any_batch::{AnyBatch, AnyBatches};
 use crate::protocol::records::batch::{BadBatch, Batch};
@@ -16,6 +17,8 @@ use crate::protocol::records::legacy::LegacyBatch;
 use crate::protocol::records::record::{BadRecord, Records};
 use crate::replica::partition::Partition;
 use crate::replica::{Fault, TransactionVerification};
+
+const LOGGER: &str = "barnabas::coordinator::load";
 
 /// Why a partition could not be loaded.
 #[derive(Debug, thiserror::Error)]
@@ -153,7 +156,7 @@ fn replay_record<M: Hosted>(
         Ok(None) => {}
         Err(error) => {
             let key = Bytes::copy_from_slice(key);
-            tracing::warn!(partition = %partition.name, offset, ?key, %error, "skipping a corrupt record");
+            warn!(partition = %partition.name, offset, ?key, %error, "skipping a corrupt record");
         }
     }
 }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tracing::warn;
 
 use super::entry::Producer;
 use super::group::requests::EndOffsetTransaction;
@@ -16,6 +15,7 @@ use super::leaders::LeaderConnections;
 use super::txn::TxnMachine;
 use super::txn::records::by_topic;
 use super::txn::requests::{Event, Marker, MarkersMissing, MarkersWritten, WriteMarkers};
+use crate::base::logging::warn;
 use crate::base::{Backoff, NodeId, TopicPartition};
 use crate::machine::handle::{SendError, WeakHandle};
 use crate::metadata::names::GROUP_METADATA_TOPIC;
@@ -29,6 +29,8 @@ use crate::replica::TransactionVerification;
 use crate::replica::fault::PartitionFault;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{LeaderAppendError, commit};
+
+const LOGGER: &str = "barnabas::coordinator::markers";
 
 /// The delay between two attempts doubles between these bounds.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);

@@ -13,11 +13,11 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tracing::{error, info};
 
 use super::hosted::Hosted;
 use super::journal::{self, PartitionJournal};
 use super::load;
+use crate::base::logging::{error, info};
 use crate::base::{LeaderEpoch, NodeId, TopicId};
 use crate::machine::Machine;
 use crate::machine::driver::{self, Limits};
@@ -34,6 +34,8 @@ use crate::protocol::records::compress::Compression;
 use crate::replica::fault::PartitionFault;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
+
+const LOGGER: &str = "barnabas::coordinator::shards";
 
 /// How long a request waits for its partition to load before the client must retry.
 const LOAD_WAIT_MAX: Duration = Duration::from_secs(1);

@@ -14,7 +14,6 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use thiserror::Error;
 use tokio::sync::oneshot;
-use tracing::info;
 
 use super::data_dir::{self, DataDir, DataLocation};
 use super::node::{DevNode, NodeState, NotRunning};
@@ -23,6 +22,7 @@ use super::ports::Ports;
 use crate::api::faults::RequestControls;
 use crate::api::new_request_controls;
 use crate::api::state::advertised::{AdvertisedAddresses, HostAndPorts};
+use crate::base::logging::info;
 use crate::base::{NodeId, ProducerId};
 use crate::config::BrokerConfig;
 use crate::config::listeners::HttpAddress;
@@ -33,6 +33,8 @@ use crate::metadata::image::MetadataImage;
 use crate::os::tasks::Tasks;
 use crate::os::{clock, clock_jumps};
 use crate::server::node::DevParts;
+
+const LOGGER: &str = "barnabas::dev::cluster";
 
 /// The longest time for which one change keeps others waiting.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);

@@ -19,13 +19,15 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::sync::{Semaphore, oneshot};
-use tracing::warn;
 
 use crate::base::NodeId;
+use crate::base::logging::warn;
 use crate::log::layout::{META_PROPERTIES, PartitionDirName};
 use crate::os::disk::{self, Disk, FileLock};
 use crate::os::{random, tasks};
 use crate::quorum::{DEV_MARK, PARTITION_DIR};
+
+const LOGGER: &str = "barnabas::dev::data_dir";
 
 const STATE_FILE: &str = "dev.json";
 const LOCK_FILE: &str = "dev.lock";

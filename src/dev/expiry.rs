@@ -6,18 +6,20 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use tokio::sync::oneshot;
-use tracing::warn;
 
 use super::cluster::Cluster;
 use super::pending::{Pending, retry};
 use super::settle::RunningBroker;
 use crate::api::context::BrokerServices;
+use crate::base::logging::warn;
 use crate::controller::requests::AgeTokens;
 use crate::coordinator::group::requests::ExpireOffsets;
 use crate::coordinator::txn::requests::{AbortTimedOut, RemoveExpiredIds};
 use crate::log::record_ages;
 use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic};
 use crate::os::{clock_jumps, tasks};
+
+const LOGGER: &str = "barnabas::dev::expiry";
 
 /// The time for the steps before a jump, and again for those after it. It outlasts the session of a
 /// frozen node.

@@ -11,11 +11,13 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tracing::warn;
 
 use super::health::{ACCEPT_UNAVOIDABLE, Answer, Question, ReadinessCheck, StopCheck};
 use super::metrics::Scraper;
 use super::view::NodeView;
+use crate::base::logging::warn;
+
+const LOGGER: &str = "barnabas::http::routes";
 
 /// The number of responses with metrics that are in memory at once; other scrapes wait.
 const SCRAPES_MAX: usize = 8;

@@ -21,17 +21,19 @@ use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
-use tracing::{debug, error, info, warn};
 
 use super::client_connection::ClientConnection;
 use super::deadline::DeadlineStream;
 use super::routes;
 use super::view::NodeView;
+use crate::base::logging::{debug, error, info, warn};
 use crate::config::listeners::HttpAddress;
 use crate::os::clock;
 use crate::os::log_limit::LogLimit;
 use crate::os::net::{self, BoundSocket, SocketOptions, TcpListener, TcpStream};
 use crate::os::tasks::Tasks;
+
+const LOGGER: &str = "barnabas::http::server";
 
 /// The number of connections that are open at once.
 const CONNECTIONS_MAX: usize = 64;

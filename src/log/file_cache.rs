@@ -13,11 +13,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
-use tracing::warn;
 
 use super::fault::{Fault, WithPath, ignore_missing};
+use crate::base::logging::warn;
 use crate::os::disk::{Disk, File, OpenMode};
 use crate::os::limits;
+
+const LOGGER: &str = "barnabas::log::file_cache";
 
 /// The most slots of a cache, however many files the process may open.
 const SLOTS_MAX: usize = 4096;

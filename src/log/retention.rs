@@ -7,14 +7,15 @@
 
 use std::sync::Arc;
 
-use tracing::warn;
-
 use super::config::LogConfig;
 use super::fault::Fault;
 use super::log::{DeletedFiles, Log};
 use super::read::LogReader;
 use super::record_ages::RecordAges;
 use super::segment::Segment;
+use crate::base::logging::warn;
+
+const LOGGER: &str = "barnabas::log::retention";
 
 /// The maximum number of segments deleted at once. More segments are left to the next round.
 const DELETED_SEGMENTS_MAX: usize = 64;

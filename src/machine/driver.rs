@@ -22,6 +22,7 @@ use tokio::select;
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use crate::base::FastMap;
+use crate::base::logging::debug;
 use crate::os::tasks::Tasks;
 use crate::os::{clock, clock_jumps};
 
@@ -29,6 +30,8 @@ use super::handle::{Handle, InlineResult, InlineRunner, QueuedEvent, Reply, Weak
 use super::journal::{CommitFuture, Journal, LeadershipLost, NotAppended};
 use super::{AfterAppend, Machine, Now, Outcome, RequestId};
 use crate::protocol::error::ErrorCode;
+
+const LOGGER: &str = "barnabas::machine::driver";
 
 /// Limits of the queue and the appends of one state machine.
 #[derive(Clone, Copy, Debug)]
@@ -102,7 +105,7 @@ where
             () = stop.stopped() => {}
             lost = run_task(driver, queue, idle_slot) => {
                 if lost.is_err() {
-                    tracing::debug!(name, "stopping a state machine: another node leads its log");
+                    debug!(name, "stopping a state machine: another node leads its log");
                 }
             }
         }

@@ -8,8 +8,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 
 use tokio::sync::Semaphore;
-use tracing::warn;
 
+use crate::base::logging::warn;
 use crate::base::rate::Window;
 use crate::os::clock;
 use crate::os::log_limit::LogLimit;
@@ -17,6 +17,8 @@ use crate::os::net::{self, TcpStream};
 use crate::os::tasks::Tasks;
 use crate::security::quota::addresses::AddressRates;
 use crate::security::quota::limits::{AddressLimits, parse_address};
+
+const LOGGER: &str = "barnabas::net::address_quotas";
 
 /// The most refused connections of a listener that stay open. Further ones are closed at once.
 const HELD_CONNECTIONS_MAX: usize = 256;

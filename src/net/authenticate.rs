@@ -18,10 +18,10 @@ use kafka_protocol::messages::{
     SaslHandshakeResponse,
 };
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Request, StrBytes};
-use tracing::{debug, warn};
 
 use super::receive::{self, Socket};
 use super::{EncodedReply, Service};
+use crate::base::logging::{debug, warn};
 use crate::os::clock;
 use crate::os::log_limit::LogLimit;
 use crate::protocol::chunk::{Chunk, Chunks};
@@ -33,6 +33,8 @@ use crate::security::sasl::credentials::StoredCredentials;
 use crate::security::sasl::listener::{EnabledMechanism, ListenerSasl};
 use crate::security::sasl::step::{Identity, Rejection, Step};
 use crate::security::session::Session;
+
+const LOGGER: &str = "barnabas::net::authenticate";
 
 /// The time that a client has for a login. Kafka limits it by `connections.max.idle.ms` only.
 pub(super) const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);

@@ -15,7 +15,6 @@ use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::task::coop;
-use tracing::{debug, warn};
 
 use super::authenticate::{
     self, Admission, Authentication, LimitedSession, Login, LoginFailure, Renewal,
@@ -27,6 +26,7 @@ use super::registry::ConnectionGuard;
 use super::stats::ListenerStats;
 use super::transport::Transport;
 use super::{CloseConnection, EncodedReply, Received, Service};
+use crate::base::logging::{debug, warn};
 use crate::os::clock;
 use crate::os::log_limit::LogLimit;
 use crate::os::net::TcpStream;
@@ -35,6 +35,8 @@ use crate::protocol::chunk::{Chunk, Chunks};
 use crate::protocol::frame::FrameBuffer;
 use crate::security::session::Session;
 use crate::security::tls::ListenerTls;
+
+const LOGGER: &str = "barnabas::net::connection";
 
 /// No further request of a connection is executed while this many bytes of responses are unsent.
 /// Without this limit, many small requests could fill the memory with large responses.

@@ -3,11 +3,12 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 
-use tracing::warn;
-
+use crate::base::logging::warn;
 use crate::base::rate::Window;
 use crate::config::BrokerConfig;
 use crate::os::net;
+
+const LOGGER: &str = "barnabas::net::limits";
 
 /// The connection limits of one listener, and those of all listeners together.
 #[derive(Clone, Debug, PartialEq, Eq)]

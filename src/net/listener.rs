@@ -6,8 +6,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use tracing::{debug, info, warn};
-
 use super::Service;
 use super::address_quotas::AddressQuotas;
 use super::authenticate::Authentication;
@@ -16,6 +14,7 @@ use super::connection::{self, ListenerContext};
 use super::limits::ConnectionLimits;
 use super::registry::{AcceptingListener, Connections};
 use super::stats::ListenerStats;
+use crate::base::logging::{debug, info, warn};
 use crate::config::options::{EffectiveOptions, Options};
 use crate::os::clock;
 use crate::os::net::{TcpListener, TcpStream};
@@ -24,6 +23,8 @@ use crate::security::principal::Principal;
 use crate::security::quota::addresses::AddressRates;
 use crate::security::session::{ListenerKind, ReadPause, Session};
 use crate::security::tls::ListenerTls;
+
+const LOGGER: &str = "barnabas::net::listener";
 
 /// The pause after a failed accept(2), for example when the process has no free file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);

@@ -13,13 +13,15 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
-use tracing::{debug, warn};
 
 use super::limits::ConnectionLimits;
+use crate::base::logging::{debug, warn};
 use crate::base::rate::{Limit, Rate};
 use crate::os::clock;
 use crate::os::net::TcpStream;
 use crate::os::tasks::Tasks;
+
+const LOGGER: &str = "barnabas::net::registry";
 
 /// The shortest and the longest pause between two searches for idle connections.
 const IDLE_CHECK_INTERVAL_MIN: Duration = Duration::from_millis(10);

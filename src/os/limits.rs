@@ -1,9 +1,11 @@
 //! Resource limits of the process: open files and address space.
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
-use tracing::warn;
 
 use super::node_threads;
+use crate::base::logging::warn;
+
+const LOGGER: &str = "barnabas::os::limits";
 
 /// Raises the limit of open files to the maximum that the process may set.
 pub(crate) fn raise_open_file_limit() {

@@ -4,9 +4,11 @@ use std::fmt::Display;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tracing::warn;
 
 use super::clock;
+use crate::base::logging::warn;
+
+const LOGGER: &str = "barnabas::os::node_denial";
 
 const INTERVAL: Duration = Duration::from_secs(60);
 

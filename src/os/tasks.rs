@@ -12,13 +12,15 @@ use futures_util::future::BoxFuture;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinHandle;
 use tokio_util::task::TaskTracker;
-use tracing::error;
 
 use super::node_threads::{self, NodeThreads};
 use super::per_worker;
 #[cfg(test)]
 use super::sim;
 use super::stop_signal::StopSignal;
+use crate::base::logging::error;
+
+const LOGGER: &str = "barnabas::os::tasks";
 
 /// The most workers of a node that shares its process with others, and is started again at each reset.
 const SHARED_PROCESS_WORKERS_MAX: usize = 4;

@@ -6,9 +6,11 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tracing::{info, warn};
 
 use crate::base::NodeId;
+use crate::base::logging::{info, warn};
+
+const LOGGER: &str = "barnabas::quorum::kafka_voters";
 
 /// A follower of Apache Kafka sends a fetch at least every 500 ms.
 const FETCH_INTERVAL_MAX: Duration = Duration::from_secs(1);

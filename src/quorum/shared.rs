@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
-use tracing::{error, info, warn};
 
+use crate::base::logging::{error, info, warn};
 use crate::base::{DirectoryId, LeaderEpoch, NodeId, Uuid};
 use crate::client::{ControllerLocation, HostAndPort};
 use crate::metadata::image::MetadataImage;
@@ -32,6 +32,8 @@ use super::storage::snapshot::{self, SnapshotHeader, SnapshotId};
 use super::storage::state_files::{LogStart, QuorumState};
 use super::storage::voter_history::VoterInfo;
 use super::storage::voter_state::VoterState;
+
+const LOGGER: &str = "barnabas::quorum::shared";
 
 /// The shared state of the quorum. Each lock is held only for a few lines of code.
 #[derive(Debug)]

@@ -8,15 +8,17 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tracing::{error, warn};
 
 use super::changed_partitions::{ChangedPartitions, PartitionKey};
 use crate::base::TopicPartition;
+use crate::base::logging::{error, warn};
 use crate::base::timers::Timers;
 use crate::log::dirs::log_dir::DeletedDir;
 use crate::log::fault::Fault;
 use crate::log::log::DeletedFiles;
 use crate::os::clock;
+
+const LOGGER: &str = "barnabas::replica::background_work";
 
 /// Minimum time between two log messages about refused operations.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);

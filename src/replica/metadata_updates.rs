@@ -7,12 +7,11 @@ use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::Duration;
 
-use tracing::{debug, error, info};
-
 use super::manager::{ReplicaManager, is_created_lazily};
 use super::partition::config::{self, PartitionConfig};
 use super::partition::isr::LeaderAndIsr;
 use super::partition::{Partition, Removal};
+use crate::base::logging::{debug, error, info};
 use crate::base::{DirectoryId, NodeId, TopicId, TopicPartition};
 use crate::log::dirs::CreateLogError;
 use crate::log::dirs::log_dir::NewLog;
@@ -22,6 +21,8 @@ use crate::metadata::image::changes::Changes;
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::metadata::image::topics::{self, Topic};
 use crate::os::{clock, tasks};
+
+const LOGGER: &str = "barnabas::replica::metadata_updates";
 
 const THREADS_MAX: usize = 16;
 

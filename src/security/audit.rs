@@ -6,10 +6,11 @@
 use std::fmt::Display;
 use std::net::IpAddr;
 
-use tracing::{Level, event, info};
+use tracing::{Level, event};
 
 use super::session::Session;
 use crate::base::examples::{Examples, complete_lists};
+use crate::base::logging::info;
 
 /// The logger of all administrative changes.
 pub(crate) const LOGGER: &str = "barnabas::audit";
@@ -80,7 +81,6 @@ impl Requester {
             };
             for names in lists {
                 info!(
-                    target: LOGGER,
                     changes = alike.len(), names, principal, %address, client_id, api,
                     "summary: {action}"
                 );

@@ -13,12 +13,15 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tracing::{Level, debug, enabled, info};
+use tracing::{Level, enabled};
 
 use super::acl::{self, AclIndex, Operation, Requester, Resource, java_address};
 use super::principal::Principal;
+use crate::base::logging::{debug, info};
 use crate::os::clock;
 use crate::os::log_limit::LogLimit;
+
+const LOGGER: &str = "barnabas::security::authorizer";
 
 /// A node repeats a refused request many times a second, so its denial is logged only this often.
 const NODE_DENIAL_INTERVAL: Duration = Duration::from_secs(60);
@@ -95,7 +98,7 @@ impl Authorizer {
 
     /// Whether [`Self::log`] writes a line for an allowed action.
     pub(crate) fn logs_allowed(&self) -> bool {
-        enabled!(Level::DEBUG)
+        enabled!(target: LOGGER, Level::DEBUG)
     }
 
     /// Logs the decision about something that a request of `api` names, in the words of Kafka.

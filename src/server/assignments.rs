@@ -10,9 +10,9 @@ use kafka_protocol::messages::assign_replicas_to_dirs_request::{
     DirectoryData, PartitionData, TopicData,
 };
 use tokio::sync::watch;
-use tracing::{debug, warn};
 
 use super::parts::NodeParts;
+use crate::base::logging::{debug, warn};
 use crate::base::{DirectoryId, TopicId};
 use crate::client::ControllerChannel;
 use crate::os::clock;
@@ -20,6 +20,8 @@ use crate::os::node_denial::NodeDenialLog;
 use crate::protocol::error::ErrorCode;
 use crate::replica::dirs::assignments::DirAssignmentReport;
 use crate::replica::manager::ReplicaManager;
+
+const LOGGER: &str = "barnabas::server::assignments";
 
 /// The number of replicas in one request (AssignReplicasToDirsRequest.MAX_ASSIGNMENTS_PER_REQUEST).
 const MAX_REPLICAS_PER_REQUEST: usize = 2250;

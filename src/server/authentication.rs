@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tracing::warn;
-
 use super::fault::Fault;
+use crate::base::logging::warn;
 use crate::config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
 use crate::config::{BrokerConfig, ConfigError, SecurityProtocol};
 use crate::os::tasks::Tasks;
 use crate::security::sasl::java;
 use crate::security::sasl::listener::ListenerSasl;
 use crate::security::sasl::login::Login;
+
+const LOGGER: &str = "barnabas::server::authentication";
 
 /// Both maps have the names of listeners as keys.
 #[derive(Clone, Default)]

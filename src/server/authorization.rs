@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use tracing::{info, warn};
-
 use super::fault::Fault;
+use crate::base::logging::{info, warn};
 use crate::config::{BrokerConfig, SecurityProtocol};
 use crate::metadata::image::MetadataImage;
 use crate::security::authorizer::Authorizer;
 use crate::security::principal::Principal;
+
+const LOGGER: &str = "barnabas::server::authorization";
 
 /// The only class whose rules are implemented.
 pub(crate) const STANDARD_AUTHORIZER: &str =

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
-use tracing::error;
 
 use super::declared::Declarations;
 use super::fault::Fault;
@@ -18,6 +17,7 @@ use super::{
 };
 use crate::api::ApiDispatcher;
 use crate::api::context::BrokerServices;
+use crate::base::logging::error;
 use crate::client::ControllerRoute;
 use crate::coordinator::group_coordinator::GroupCoordinator;
 use crate::log::dirs::LogDirs;
@@ -25,6 +25,8 @@ use crate::metadata::image::MetadataImage;
 use crate::os::clock;
 use crate::os::tasks::{self, Tasks};
 use crate::replica::manager::ReplicaManager;
+
+const LOGGER: &str = "barnabas::server::broker";
 
 /// How long a broker keeps responding after its leaderships have moved. The responses name the new
 /// leaders, which clients reach sooner than after a closed connection.

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use tokio::sync::watch;
-use tracing::info;
 
 use super::fault::Fault;
 use super::listeners::BoundListeners;
@@ -12,6 +11,7 @@ use super::{authorization, exit_watch, settings};
 use crate::api::controller::{ActiveController, ControllerServices};
 use crate::api::{ApiDispatcher, LocalDispatcher};
 use crate::base::NodeId;
+use crate::base::logging::info;
 use crate::client::ControllerRoute;
 use crate::controller::Controller;
 use crate::controller::audit::AuditEntry;
@@ -26,6 +26,8 @@ use crate::metadata::image::MetadataImage;
 use crate::metadata::record::Record;
 use crate::os::tasks::Tasks;
 use crate::quorum::QuorumView;
+
+const LOGGER: &str = "barnabas::server::controller";
 
 /// Starts the controller of a node and its listeners. Returns its handlers for this node's requests.
 /// `records` are the first ones of a new cluster.

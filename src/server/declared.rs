@@ -18,13 +18,13 @@ use std::time::Duration;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::protocol::Request;
 use tokio::sync::watch;
-use tracing::{error, info, warn};
 
 use super::fault::Fault;
 use super::settings::duration_from_ms;
 use crate::api::LocalClient;
 use crate::api::context::NodeServices;
 use crate::base::examples::Examples;
+use crate::base::logging::{error, info, warn};
 use crate::base::{Backoff, NodeId};
 use crate::client::ControllerRoute;
 use crate::config::BrokerConfig;
@@ -39,6 +39,8 @@ use crate::os::{clock, tasks};
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::quorum::PublishedImage;
 use crate::security::principal::Principal;
+
+const LOGGER: &str = "barnabas::server::declared";
 
 /// How long new partitions wait for brokers that seem to be starting too. Otherwise the first broker
 /// would lead all of them.

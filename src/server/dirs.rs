@@ -5,15 +5,17 @@
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
-use tracing::{error, info, warn};
 
 use super::preflight::StartPlan;
 use crate::base::DirectoryId;
+use crate::base::logging::{error, info, warn};
 use crate::log;
 use crate::log::dirs::log_dir::LockedDir;
 use crate::log::dirs::{FailedDir, LogDirs};
 use crate::log::file_cache::FileLimits;
 use crate::os::disk::Disk;
+
+const LOGGER: &str = "barnabas::server::dirs";
 
 /// Why a node cannot start with its data directories.
 #[derive(Debug, Error)]

@@ -20,13 +20,13 @@ use futures_util::future::join_all;
 use tokio::io::AsyncReadExt;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, info};
 
 use super::authentication::NodeSasl;
 use super::parts::NodeParts;
 use super::settings;
 use crate::api::controller::ActiveController;
 use crate::base::Uuid;
+use crate::base::logging::{debug, info};
 use crate::client::{ClientError, Connection, NodeConnector, api_versions_request};
 use crate::config::SecurityProtocol;
 use crate::config::options::Options;
@@ -39,6 +39,8 @@ use crate::protocol::process_check::{ProcessCheck, Route};
 use crate::protocol::tags;
 use crate::quorum::PublishedImage;
 use crate::security::tls::TlsListeners;
+
+const LOGGER: &str = "barnabas::server::exit_watch";
 
 /// The time limit for opening a connection, and for each request on it.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);

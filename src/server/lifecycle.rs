@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
-use tracing::{error, info, warn};
 
 use super::parts::NodeParts;
 use super::settings::duration_from_ms;
+use crate::base::logging::{error, info, warn};
 use crate::base::{DirectoryId, NodeId};
 use crate::client::{ControllerChannel, ControllerLocation};
 use crate::metadata::version::MetadataVersion;
@@ -21,6 +21,8 @@ use crate::protocol::error::ErrorCode;
 use crate::protocol::newer::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use crate::quorum::PublishedImage;
 use crate::replica::manager::ReplicaManager;
+
+const LOGGER: &str = "barnabas::server::lifecycle";
 
 /// How long a stopping broker waits until the controller has moved its leaderships away.
 const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);

@@ -5,12 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tracing::info;
-
 use super::credentials::MetadataCredentials;
 use super::fault::Fault;
 use super::parts::NodeParts;
 use crate::api::ApiDispatcher;
+use crate::base::logging::info;
 use crate::config::{BrokerConfig, Endpoint as Address, SecurityProtocol};
 use crate::metadata::record::Endpoint;
 use crate::net::authenticate::Authentication;
@@ -21,6 +20,8 @@ use crate::os::disk::Disk;
 use crate::os::net::{self, BoundSocket, SocketOptions};
 use crate::os::tasks::Tasks;
 use crate::security::session::ListenerKind;
+
+const LOGGER: &str = "barnabas::server::listeners";
 
 /// The number of responses that may wait on a connection before its next request is read.
 const MAX_PENDING_RESPONSES: usize = 64;

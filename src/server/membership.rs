@@ -6,12 +6,14 @@
 use std::net::IpAddr;
 
 use thiserror::Error;
-use tracing::warn;
 
 use crate::base::NodeId;
+use crate::base::logging::warn;
 use crate::config::spelling::Misspelling;
 use crate::config::{BrokerConfig, Endpoint, Membership, Voter};
 use crate::quorum::{NAMES_ONLY_ITSELF, StoredVoters, VoterIds};
+
+const LOGGER: &str = "barnabas::server::membership";
 
 /// The options that decide which voters a node has.
 const QUORUM_OPTIONS: &[&str] = &[

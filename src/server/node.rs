@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use tokio::sync::watch;
-use tracing::{error, info, warn};
 
 use super::authentication::NodeSasl;
 use super::broker::Broker;
@@ -21,6 +20,7 @@ use super::publish::Publisher;
 use super::{authorization, controller, dirs, preflight, registration, security_hints, settings};
 use crate::api::stats::RequestStats;
 use crate::base::NodeId;
+use crate::base::logging::{error, info, warn};
 use crate::client::ControllerRoute;
 use crate::config::BrokerConfig;
 use crate::config::options::Options;
@@ -38,6 +38,8 @@ use crate::quorum::{self, PublishedImage, Quorum};
 use crate::security::authorizer::Authorizer;
 use crate::security::session::ListenerKind;
 use crate::security::tls::TlsListeners;
+
+const LOGGER: &str = "barnabas::server::node";
 
 /// A running node.
 pub(crate) struct Node {

@@ -4,9 +4,9 @@
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
-use tracing::{info, warn};
 
 use super::membership::{self, DirectoryMarks, likely_cause};
+use crate::base::logging::{info, warn};
 use crate::config::origin::unexpanded_part;
 use crate::config::spelling::Misspelling;
 use crate::config::{BrokerConfig, ConfigError, Membership};
@@ -17,6 +17,8 @@ use crate::metadata::record::Record;
 use crate::os::disk::Disk;
 use crate::os::random;
 use crate::quorum::{self, StoredVoters};
+
+const LOGGER: &str = "barnabas::server::preflight";
 
 /// The directory of the metadata log, which exists in only one data directory.
 const METADATA_LOG_DIR: &str = "__cluster_metadata-0";

@@ -11,11 +11,11 @@
 use std::sync::Arc;
 
 use tokio::sync::watch;
-use tracing::{error, warn};
 
 use super::parts::NodeParts;
 use super::shared_addresses::warn_of_shared_addresses;
 use crate::base::NodeId;
+use crate::base::logging::{error, warn};
 use crate::config::alter;
 use crate::config::describe::ConfigLayers;
 use crate::config::options::{EffectiveOptions, Options};
@@ -32,6 +32,8 @@ use crate::replica::manager::ReplicaManager;
 use crate::security::config_providers;
 use crate::security::tls::TlsListeners;
 use crate::share::ShareManager;
+
+const LOGGER: &str = "barnabas::server::publish";
 
 /// Passes metadata images to the parts of this node.
 pub(super) struct Publisher {

@@ -8,12 +8,12 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use tokio::sync::{oneshot, watch};
-use tracing::warn;
 
 use super::fault::Fault;
 use super::parts::NodeParts;
 use super::settings::duration_from_ms;
 use crate::base::NodeId;
+use crate::base::logging::warn;
 use crate::client::{ControllerChannel, ControllerRoute};
 use crate::log::dirs::LogDirs;
 use crate::metadata::image::MetadataImage;
@@ -24,6 +24,8 @@ use crate::os::node_denial::NodeDenialLog;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::tags;
 use crate::quorum::PublishedImage;
+
+const LOGGER: &str = "barnabas::server::registration";
 
 /// The time after which a registration without a response is sent again.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use kafka_protocol::messages::DescribeAclsRequest;
 use kafka_protocol::protocol::StrBytes;
-use tracing::warn;
 
+use crate::base::logging::warn;
 use crate::client::ControllerChannel;
 use crate::config::alter::is_sasl_option;
 use crate::config::{BrokerConfig, SecurityProtocol};
 use crate::protocol::error::ErrorCode;
+
+const LOGGER: &str = "barnabas::server::security_hints";
 
 /// How long a broker that has just registered waits for the response of its controller.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(30);

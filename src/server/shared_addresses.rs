@@ -3,10 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use tracing::warn;
-
 use crate::base::NodeId;
+use crate::base::logging::warn;
 use crate::metadata::image::MetadataImage;
+
+const LOGGER: &str = "barnabas::server::shared_addresses";
 
 /// Logs each address that this broker shares with another one in service, if the registration of
 /// either has changed. A fenced broker may have left its address to a successor.

@@ -1,12 +1,13 @@
 //! Warnings at the start about requested features that this release does not support, with the
 //! consequences.
 
-use tracing::warn;
-
+use crate::base::logging::warn;
 use crate::config::BrokerConfig;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::{DynamicOptions, Resource, ResourceType};
 use crate::metadata::version::MetadataVersion;
+
+const LOGGER: &str = "barnabas::server::unsupported";
 
 /// The number of names that one warning lists.
 const MAX_NAMES: usize = 10;

@@ -6,11 +6,10 @@ use std::future::pending;
 use std::task::Waker;
 use std::time::Instant;
 
-use tracing::warn;
-
 use super::failure::{self, Failure};
 use super::loaded::{Job, LoadedPartition, RETRY_BACKOFF, RETRY_DELAY_MAX};
 use crate::base::LeaderEpoch;
+use crate::base::logging::warn;
 use crate::coordinator::share_settings::OffsetReset;
 use crate::coordinator::share_state::requests::NO_START_OFFSET;
 use crate::coordinator::share_state::{ReadState, StoredState, WriteState};
@@ -18,6 +17,8 @@ use crate::os::clock;
 use crate::protocol::error::Refusal;
 use crate::replica::fault::PartitionFault;
 use crate::replica::partition::commit::wait_until_committed;
+
+const LOGGER: &str = "barnabas::share::driver";
 
 const NOT_LOADED: &str = "the state of a share group cannot be loaded";
 

@@ -12,12 +12,12 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
-use tracing::{info, warn};
 
 use super::failure::{self, Failure};
 use super::partition::{Acknowledgements, NOT_CACHED, SharePartition, Tally};
 use super::queue::FetchQueue;
 use super::stats::{Operation, OperationCounts, PartitionSnapshot, ShareCounters};
+use crate::base::logging::{info, warn};
 use crate::base::{Backoff, LeaderEpoch};
 use crate::coordinator::dead_letters::DeadLetterWriter;
 use crate::coordinator::share_settings::ShareSettings;
@@ -28,6 +28,8 @@ use crate::os::clock;
 use crate::os::log_limit::LogLimit;
 use crate::protocol::error::{ErrorCode, Refusal};
 use crate::replica::partition::Partition;
+
+const LOGGER: &str = "barnabas::share::loaded";
 
 /// The delays before a failed load, write or dead letter is tried again.
 pub(super) const RETRY_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(100));

@@ -21,7 +21,6 @@ use kafka_protocol::messages::{
     DeleteTopicsRequest, DescribeQuorumRequest, ElectLeadersRequest,
     IncrementalAlterConfigsRequest, UpdateFeaturesRequest,
 };
-use tracing::info;
 
 use super::client::{Client, SERVER_TIMEOUT_MS, succeeded, text};
 use super::cluster::REPLICATION_FACTOR;
@@ -30,11 +29,14 @@ use super::node::CONTROLLER_PORT;
 use super::producer;
 use super::topics::{METADATA_TOPIC, PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC};
 use super::world::World;
+use crate::base::logging::info;
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::metadata::image::features::KRAFT_VERSION;
 use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::os::sim;
 use crate::protocol::error::ErrorCode;
+
+const LOGGER: &str = "barnabas::sim::admin";
 
 /// How the names of the topics begin that are created during faults. They get no records.
 pub(super) const NEW_TOPIC_PREFIX: &str = "topic-";

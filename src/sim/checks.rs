@@ -5,7 +5,6 @@ use std::ops::Range;
 
 use kafka_protocol::messages::BrokerId;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
-use tracing::debug;
 
 use super::admin::{self, NEW_TOPIC_PREFIX};
 use super::client::Client;
@@ -14,10 +13,13 @@ use super::stored::{StoredLog, segments, stored_log};
 use super::topics::{METADATA_TOPIC, PARTITIONS, TOPIC, USED_PARTITIONS};
 use super::world::World;
 use super::{committed_reader, consumer, write_history, writer};
+use crate::base::logging::debug;
 use crate::metadata::names::is_internal_topic;
 use crate::protocol::records::batch::Batch;
 use crate::protocol::records::control::ControlRecord;
 use crate::protocol::records::record::Records;
+
+const LOGGER: &str = "barnabas::sim::checks";
 
 /// The leader and the replicas of each partition, by the name of its directory.
 pub(super) type Assignments = BTreeMap<String, (i32, Vec<i32>)>;

@@ -7,17 +7,19 @@ use std::time::Duration;
 
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
 use kafka_protocol::protocol::{Request, StrBytes};
-use tracing::{debug, trace};
 
 use super::cluster::rack_of;
 use super::node::BROKER_PORT;
 use super::topics::TOPIC;
 use super::world::World;
 use crate::base::Backoff;
+use crate::base::logging::{debug, trace};
 use crate::client::Connection;
 use crate::client::Security;
 use crate::os::{clock, sim};
 use crate::protocol::error::ErrorCode;
+
+const LOGGER: &str = "barnabas::sim::client";
 
 /// How long a node may wait before it responds.
 pub(super) const SERVER_TIMEOUT_MS: i32 = 1500;

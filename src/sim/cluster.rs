@@ -3,11 +3,12 @@
 use std::path::Path;
 use std::rc::Rc;
 
-use tracing::info;
-
 use super::node::{BROKER, CONTROLLER_PORT, JOINING, SimNode};
+use crate::base::logging::info;
 use crate::os::sim::host::Host;
 use crate::os::sim::{self, net};
+
+const LOGGER: &str = "barnabas::sim::cluster";
 
 pub(super) const REPLICATION_FACTOR: usize = 3;
 

@@ -7,17 +7,19 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use tokio::task::{JoinHandle, spawn_local};
-use tracing::info;
 
 use super::client::Client;
 use super::cluster::{AllowedCrashes, Cluster};
 use super::node::{BROKER_PORT, CONTROLLER_PORT, SimNode};
 use super::topics::METADATA_TOPIC;
 use super::world::World;
+use crate::base::logging::info;
 use crate::os::sim::host::Crash;
 use crate::os::sim::net::{self, Detour, Link};
 use crate::os::sim_disk::Failure;
 use crate::os::{clock, sim};
+
+const LOGGER: &str = "barnabas::sim::faults";
 
 /// The time during which new faults begin.
 const FAULTY_TIME: Duration = Duration::from_secs(10);

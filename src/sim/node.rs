@@ -8,15 +8,17 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
-use tracing::info;
 
 use crate::base::Uuid;
+use crate::base::logging::info;
 use crate::config::{BrokerConfig, ConfigError};
 use crate::os::disk::Disk;
 use crate::os::sim::host::{Crash, Host};
 use crate::os::sim::process::Process;
 use crate::os::{clock, sim};
 use crate::server::node::Node;
+
+const LOGGER: &str = "barnabas::sim::node";
 
 pub(super) const BROKER_PORT: u16 = 9092;
 pub(super) const CONTROLLER_PORT: u16 = 9093;

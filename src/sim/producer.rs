@@ -4,15 +4,17 @@ use std::ops::Range;
 
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest};
-use tracing::debug;
 
 use super::client::{Client, SERVER_TIMEOUT_MS, VERSION_WITH_NAMES, succeeded, text};
 use super::history::RecordId;
 use super::node::BROKER_PORT;
 use super::topics::TOPIC;
+use crate::base::logging::debug;
 use crate::os::{clock, sim};
 use crate::protocol::error::ErrorCode;
 use crate::protocol::records::build::BatchBuilder;
+
+const LOGGER: &str = "barnabas::sim::producer";
 
 pub(super) const PRODUCE_ERRORS: &[ErrorCode] = &[
     ErrorCode::NotLeaderOrFollower,

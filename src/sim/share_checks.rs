@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use kafka_protocol::messages::ListOffsetsRequest;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use tracing::{debug, info};
 
 use super::checks::{Assignments, settled_assignments};
 use super::client::{Client, text};
@@ -15,6 +14,7 @@ use super::stored::{StoredLog, stored_log};
 use super::topics::{DEAD_LETTER_TOPIC, PARTITIONS, QUEUES, SHARE_GROUP, TOPIC};
 use super::world::{PROGRESS_TIMEOUT, World, complete_within};
 use super::{admin, committed_reader, consumer, producer, transactional_producer};
+use crate::base::logging::{debug, info};
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::metadata::names::{GROUP_METADATA_TOPIC, SHARE_GROUP_STATE_TOPIC};
 use crate::os::sim;
@@ -23,6 +23,8 @@ use crate::protocol::newer::share_offsets::{
 };
 use crate::protocol::records::batch::Batch;
 use crate::protocol::records::record::Records;
+
+const LOGGER: &str = "barnabas::sim::share_checks";
 
 /// The most records that a pruned partition of the state topic keeps: for each share partition a
 /// snapshot, the updates until the next one, and a few snapshots for being idle.

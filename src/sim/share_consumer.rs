@@ -6,7 +6,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kafka_protocol::messages::ShareGroupHeartbeatRequest;
-use tracing::debug;
 
 use super::client::{Client, succeeded, text};
 use super::consumer::{COORDINATOR_ERRORS, find_coordinator};
@@ -14,8 +13,11 @@ use super::share_history::Queue;
 use super::share_session::Session;
 use super::topics::{QUEUES, SHARE_GROUP, TOPIC, TRANSACTIONAL_TOPIC};
 use super::world::World;
+use crate::base::logging::debug;
 use crate::os::{clock, sim};
 use crate::protocol::error::ErrorCode;
+
+const LOGGER: &str = "barnabas::sim::share_consumer";
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 

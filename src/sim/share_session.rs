@@ -5,8 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use tracing::debug;
-
 use super::client::{Client, succeeded};
 use super::history::RecordId;
 use super::node::BROKER_PORT;
@@ -14,6 +12,7 @@ use super::share_history::{AckType, Exchange, Outcome, Queue};
 use super::topics::{QUEUES, SHARE_GROUP, TOPIC};
 use super::world::World;
 use crate::base::TopicId;
+use crate::base::logging::debug;
 use crate::os::sim;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::newer::share_acknowledge::{
@@ -24,6 +23,8 @@ use crate::protocol::newer::share_fetch::{
 };
 use crate::protocol::records::batch::Batches;
 use crate::protocol::records::record::Records;
+
+const LOGGER: &str = "barnabas::sim::share_session";
 
 const SESSION_ERRORS: &[ErrorCode] = &[
     ErrorCode::ShareSessionNotFound,

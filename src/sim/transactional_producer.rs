@@ -13,7 +13,6 @@ use kafka_protocol::messages::{
     InitProducerIdRequest, ProducerId, TxnOffsetCommitRequest,
 };
 use kafka_protocol::protocol::Request;
-use tracing::debug;
 
 use super::client::{Client, succeeded, text};
 use super::consumer::{COORDINATOR_ERRORS, CoordinatorKind, find_coordinator_of};
@@ -22,9 +21,12 @@ use super::producer::{PRODUCE_ERRORS, produce_request};
 use super::topics::{PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC};
 use super::transaction_history::Commit;
 use super::world::World;
+use crate::base::logging::debug;
 use crate::os::{clock, sim};
 use crate::protocol::error::ErrorCode;
 use crate::protocol::records::build::BatchBuilder;
+
+const LOGGER: &str = "barnabas::sim::transactional_producer";
 
 /// The errors after which a transaction cannot continue: it has timed out, a delayed InitProducerId
 /// has fenced it, or a former coordinator has responded.

@@ -5,18 +5,20 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use tokio::sync::Notify;
-use tracing::info;
 
 use super::cluster::Cluster;
 use super::history::History;
 use super::metadata_history::MetadataHistory;
 use super::write_history::{self, InherentLoss, Writes};
 use crate::base::NodeId;
+use crate::base::logging::info;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::topics::Partition;
 use crate::os::sim::process::Process;
 use crate::os::{clock, sim};
 use crate::quorum::inspection;
+
+const LOGGER: &str = "barnabas::sim::world";
 
 /// The virtual time in which a cluster without faults must complete a step.
 pub(super) const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);

@@ -5,7 +5,6 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use regex_lite::Regex;
-use tracing::error;
 
 use super::console_printer::{
     FORMATTER, FORMATTER_CONFIG, KEY_DESERIALIZER, MAX_MESSAGES, Printer, ReadError, RecordSource,
@@ -16,12 +15,15 @@ use super::options::{OptionSpec, Options, Syntax, key_values};
 use super::output::print_error;
 use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, invalid_value};
 use super::tool::Tool;
+use crate::base::logging::error;
 use crate::client::{
     Cluster, Consumer, ConsumerError, ConsumerOptions, EARLIEST, GroupError, GroupMember,
     GroupOptions, IsolationLevel, LATEST, NextOffset, ReceivedRecord, Subscription,
 };
 use crate::os::{clock, random};
 use crate::protocol::error::ErrorCode;
+
+const LOGGER: &str = "barnabas::tools::console_consumer";
 
 pub(crate) const TOOL: Tool = Tool::with_options(
     "console-consumer",

@@ -7,14 +7,16 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
-use tracing::error;
 
 use super::options::{OptionSpec, Options, key_values};
 use super::output::{print_error, print_line};
 use super::record_format::RecordFormat;
 use super::session::ClientProperties;
+use crate::base::logging::error;
 use crate::client::ReceivedRecord;
 use crate::os::clock;
+
+const LOGGER: &str = "barnabas::tools::console_printer";
 
 pub(super) const TOPIC: OptionSpec =
     OptionSpec::with_value("topic", "String: topic", "The topic to read.");

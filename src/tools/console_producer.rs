@@ -7,17 +7,19 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use tokio::sync::mpsc::{self, Receiver, Sender};
-use tracing::error;
 
 use super::exception::Exception;
 use super::options::{OptionSpec, Options, Syntax, key_values};
 use super::output::print_error;
 use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, invalid_value};
 use super::tool::Tool;
+use crate::base::logging::error;
 use crate::client::{Cluster, FailedBatch, Headers, NewRecord, Producer, ProducerOptions};
 use crate::os::tasks;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::records::compress::{Codec, Compression};
+
+const LOGGER: &str = "barnabas::tools::console_producer";
 
 pub(crate) const TOOL: Tool = Tool::with_options(
     "console-producer",

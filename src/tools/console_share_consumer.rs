@@ -4,8 +4,6 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use tracing::error;
-
 use super::console_printer::{
     FORMATTER, FORMATTER_CONFIG, KEY_DESERIALIZER, MAX_MESSAGES, Printer, ReadError, RecordSource,
     SYSTEST_EVENTS, TIMEOUT, TOPIC, VALUE_DESERIALIZER, fail,
@@ -15,11 +13,14 @@ use super::options::{OptionSpec, Options, Syntax, key_values};
 use super::output::print_line;
 use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, invalid_value};
 use super::tool::Tool;
+use crate::base::logging::error;
 use crate::client::{
     Acknowledgement, Cluster, ConsumerError, ConsumerOptions, GroupError, ReceivedRecord,
     ShareConsumer, ShareError, ShareOptions,
 };
 use crate::protocol::error::ErrorCode;
+
+const LOGGER: &str = "barnabas::tools::console_share_consumer";
 
 /// The name of the tool, and the default of its group and client id.
 const NAME: &str = "console-share-consumer";

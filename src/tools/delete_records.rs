@@ -11,7 +11,6 @@ use kafka_protocol::messages::delete_records_request::{
 };
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use serde_json::Value;
-use tracing::warn;
 
 use super::exception::Exception;
 use super::json_file::Json;
@@ -21,8 +20,11 @@ use super::options::{OptionSpec, Options, Syntax};
 use super::output::{print_error, print_line};
 use super::session::{self, BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use super::tool::Tool;
+use crate::base::logging::warn;
 use crate::config::encoding;
 use crate::os::disk::Disk;
+
+const LOGGER: &str = "barnabas::tools::delete_records";
 
 pub(crate) const TOOL: Tool = Tool::with_options(
     "delete-records",

@@ -2,11 +2,13 @@
 //! (org.apache.kafka.server.util.json). A file may have a byte order mark, and be in UTF-16.
 
 use serde_json::Value;
-use tracing::warn;
 
 use super::exception::Exception;
 use super::session::read_text;
 use crate::base::TopicPartition;
+use crate::base::logging::warn;
+
+const LOGGER: &str = "barnabas::tools::json_file";
 
 /// A value in a file.
 #[derive(Clone, Copy, Debug)]

@@ -24,7 +24,6 @@ use kafka_protocol::messages::{
     DescribeConfigsRequest, DescribeTopicPartitionsRequest, ListPartitionReassignmentsRequest,
 };
 use kafka_protocol::protocol::StrBytes;
-use tracing::error;
 use uuid::Uuid;
 
 use super::exception::Exception;
@@ -33,8 +32,11 @@ use super::options::{OptionSpec, Options, Syntax};
 use super::output::{print_error, print_line};
 use super::session::{self, BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use super::tool::Tool;
+use crate::base::logging::error;
 use crate::client::{Cluster, Target};
 use crate::protocol::error::ErrorCode;
+
+const LOGGER: &str = "barnabas::tools::topics";
 
 pub(crate) const TOOL: Tool = Tool::with_options(
     "topics",

@@ -267,7 +267,6 @@ fn kafka_level_name(level: LogLevel) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
 
     use super::*;
 
@@ -326,19 +325,6 @@ mod tests {
         };
         for (_, part) in MODULES_BY_LOGGER {
             assert!(loggers(part).count() > 0, "{part}");
-        }
-    }
-
-    #[test]
-    fn the_module_of_every_logger_exists() {
-        let modules = MODULES_BY_LOGGER.iter().map(|(_, module)| *module);
-        for module in modules.filter(|module| ![REQUEST_LOG_TARGET, "openraft"].contains(module)) {
-            let path = module.replace("barnabas", "src").replace("::", "/");
-            let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
-            assert!(
-                path.is_dir() || path.with_extension("rs").is_file(),
-                "{module}"
-            );
         }
     }
 

@@ -21,10 +21,10 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::buf::ByteBuf;
 use kafka_protocol::protocol::{Decodable, StrBytes};
-use tracing::error;
 
 use crate::api::controller::ControllerContext;
 use crate::api::serve::{Refuse, Reply};
+use crate::base::logging::error;
 use crate::base::{DirectoryId, NodeId, Uuid};
 use crate::metadata::names::CLUSTER_METADATA_TOPIC;
 use crate::os::{clock, tasks};
@@ -32,6 +32,8 @@ use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::tags;
 use crate::protocol::voter::{VoterMessageRequest, VoterMessageResponse};
 use crate::quorum::{self, FETCH_BYTES_MAX, FetchedLog, QuorumView, SnapshotId};
+
+const LOGGER: &str = "barnabas::api::cluster::metadata_log";
 
 /// A Fetch request to a controller. Its response holds records, while that of a broker refers to
 /// files.

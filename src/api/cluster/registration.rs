@@ -11,11 +11,11 @@ use kafka_protocol::messages::{
     BrokerRegistrationRequest, BrokerRegistrationResponse, ControllerRegistrationRequest,
     ControllerRegistrationResponse,
 };
-use tracing::warn;
 
 use crate::api::controller::ControllerContext;
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::error_message;
+use crate::base::logging::warn;
 use crate::base::{DirectoryId, LockId, NodeId};
 use crate::controller::requests::{
     Heartbeat, RegisterBroker, RegisterController, UnregisterController,
@@ -28,6 +28,8 @@ use crate::protocol::newer::unregister_controller::{
 };
 use crate::protocol::tags;
 use crate::security::acl::Operation;
+
+const LOGGER: &str = "barnabas::api::cluster::registration";
 
 /// Converts the listeners and features of a registration. Both requests have the same fields in
 /// different types.

@@ -9,15 +9,17 @@ use std::time::Duration;
 use kafka_protocol::messages::UpdateFeaturesRequest;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::protocol::StrBytes;
-use tracing::warn;
 
 use crate::api::context::RequestContext;
+use crate::base::logging::warn;
 use crate::config::Membership;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::features::STREAMS_VERSION;
 use crate::os::clock;
 use crate::os::node_denial::NodeDenialLog;
 use crate::protocol::error::ErrorCode;
+
+const LOGGER: &str = "barnabas::api::groups::streams_level";
 
 /// The longest time in milliseconds that a heartbeat waits for the new level.
 const TIMEOUT_MS: u16 = 3000;

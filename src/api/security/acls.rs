@@ -17,13 +17,13 @@ use kafka_protocol::messages::{
     DescribeAclsRequest, DescribeAclsResponse,
 };
 use kafka_protocol::protocol::Request;
-use tracing::warn;
 
 use crate::api::context::{NodeContext, RequestContext};
 use crate::api::controller::ControllerContext;
 use crate::api::forward;
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::{invalid_request, specific_error_message, to_str_bytes};
+use crate::base::logging::warn;
 use crate::controller::requests::{CreateAcls, DeleteAcls};
 use crate::os::log_limit::LogLimit;
 use crate::os::tasks;
@@ -32,6 +32,8 @@ use crate::security::acl::{
     Acl, AclFilter, AclIndex, CLUSTER_NAME, Operation, OperationCode, PatternType, Permission,
     ResourceType,
 };
+
+const LOGGER: &str = "barnabas::api::security::acls";
 
 /// Converts a filter. DescribeAcls and DeleteAcls have the same fields in different types.
 macro_rules! acl_filter {

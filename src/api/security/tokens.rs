@@ -19,13 +19,13 @@ use kafka_protocol::messages::{
     RenewDelegationTokenRequest, RenewDelegationTokenResponse,
 };
 use kafka_protocol::protocol::StrBytes;
-use tracing::info;
 
 use crate::api::context::{NodeContext, RequestContext};
 use crate::api::controller::{ControllerContext, RequestOrigin};
 use crate::api::forward::forward;
 use crate::api::serve::{Refuse, Reply};
 use crate::api::text::to_str_bytes;
+use crate::base::logging::info;
 use crate::config::SecurityProtocol;
 use crate::controller::requests::{CreateToken, ExpireToken, RenewToken};
 use crate::metadata::record::DelegationTokenRecord;
@@ -34,6 +34,8 @@ use crate::protocol::error::{ErrorCode, Refusal};
 use crate::security::acl::{Operation, Resource};
 use crate::security::principal::Principal;
 use crate::security::token;
+
+const LOGGER: &str = "barnabas::api::security::tokens";
 
 const FIRST_VERSION_WITH_REQUESTER: i16 = 3;
 

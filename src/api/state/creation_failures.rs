@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tracing::{info, warn};
 
+use crate::base::logging::{info, warn};
 use crate::metadata::names;
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
+
+const LOGGER: &str = "barnabas::api::state::creation_failures";
 
 /// The time between two warnings about one internal topic. Clients retry several times a second.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);

@@ -7,12 +7,14 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tracing::{info, warn};
 
+use crate::base::logging::{info, warn};
 use crate::os::clock;
 use crate::os::container::{self, Origin};
 use crate::os::tasks::Tasks;
 use crate::security::session::Session;
+
+const LOGGER: &str = "barnabas::api::state::reachability";
 
 /// How long a client may take to use the address that it got.
 const FIRST_USE_MAX: Duration = Duration::from_secs(10);

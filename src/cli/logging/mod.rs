@@ -16,7 +16,7 @@ use std::io;
 use std::panic::PanicHookInfo;
 use std::sync::OnceLock;
 
-use tracing::{Level, enabled, error, warn};
+use tracing::{Level, enabled, event};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload;
@@ -27,7 +27,10 @@ use self::line::{Format, Line};
 pub(crate) use self::output::Stream;
 use self::output::{NodeOutput, ToolOutput, write_line};
 use super::logger_aliases::with_aliases;
+use crate::base::logging::warn;
 use crate::os::log_levels;
+
+const LOGGER: &str = "barnabas::cli::logging";
 
 /// The default levels of openraft, which would log every election and append, and each failed
 /// request as an error. The quorum logs failures itself.
@@ -102,15 +105,15 @@ pub(crate) fn initialize_for_tools() {
 /// Logs an error that no level hides.
 pub(crate) fn log_fatal(message: impl Display) {
     match enabled!(target: FATAL_LOGGER, Level::ERROR) {
-        true => error!(target: FATAL_LOGGER, "{message}"),
+        true => event!(target: FATAL_LOGGER, Level::ERROR, "{message}"),
         false => write_hidden(&Line::new(Level::ERROR, FATAL_LOGGER, message)),
     }
 }
 
 fn warn_of_variable(message: impl Display) {
-    match enabled!(Level::WARN) {
+    match enabled!(target: LOGGER, Level::WARN) {
         true => warn!("{message}"),
-        false => write_hidden(&Line::new(Level::WARN, module_path!(), message)),
+        false => write_hidden(&Line::new(Level::WARN, LOGGER, message)),
     }
 }
 
@@ -183,6 +186,7 @@ mod tests {
 
     use super::*;
     use crate::base::NodeId;
+    use crate::base::logging::error;
     use crate::os::node_threads::NodeThreads;
     use crate::os::tasks;
 
@@ -210,10 +214,10 @@ mod tests {
             let main = async move {
                 let (_alive, crash) = std::sync::mpsc::channel::<()>();
                 tasks::spawn_blocking(move || {
-                    tracing::error!("before the crash");
+                    error!("before the crash");
                     started.send(()).unwrap();
                     crash.recv().unwrap_err();
-                    tracing::error!("after the crash");
+                    error!("after the crash");
                     panic!("a bug");
                 });
                 std::future::pending().await

@@ -15,6 +15,8 @@ use super::summaries::{Summaries, subject_of};
 use crate::os::stderr::ImpatientStderr;
 use crate::os::{clock, node_threads};
 
+const LOGGER: &str = "barnabas::cli::logging::output";
+
 /// How long a line waits for a reader of standard error.
 const READER_WAIT_MS: u16 = 1000;
 
@@ -122,7 +124,7 @@ impl NodeOutput {
         };
         if *dropped > 0 {
             let message = format!("{dropped} lines are lost, because standard error was not read");
-            if write(&Line::new(Level::WARN, module_path!(), message), 0) {
+            if write(&Line::new(Level::WARN, LOGGER, message), 0) {
                 *dropped = 0;
             }
         }

@@ -13,9 +13,9 @@ use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableT
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{CreateTopicsRequest, ProduceRequest, TopicName};
 use tokio::sync::Semaphore;
-use tracing::{info, warn};
 
 use super::batch::{BATCH_BYTES, DeadRange, LetterBatch, Letters, Originals};
+use crate::base::logging::{info, warn};
 use crate::base::{Backoff, NodeId, TopicId, TopicPartition};
 use crate::client::{ConnectionPool, ControllerChannel, NodeConnector};
 use crate::config::options::Options;
@@ -30,6 +30,8 @@ use crate::protocol::error::ErrorCode;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{LeaderAppendError, commit};
 use crate::replica::{RejectionReason, TransactionVerification};
+
+const LOGGER: &str = "barnabas::coordinator::dead_letters::writer";
 
 /// The time for the creation of a topic, and for the followers of a batch.
 const TIMEOUT_MS: u16 = 5000;

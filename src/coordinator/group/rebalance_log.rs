@@ -7,13 +7,14 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tracing::{debug, info};
-
 use super::machine::{EventContext, GroupMachine};
 use super::requests::LeavingMember;
 use super::state::group::Group;
 use super::state::rebalance::{Cause, Reason, Rebalance};
 use crate::base::examples::Examples;
+use crate::base::logging::{debug, info};
+
+const LOGGER: &str = "barnabas::coordinator::group::rebalance_log";
 
 /// How often a rebalance that gets further causes is logged again.
 const REPEAT_AFTER: Duration = Duration::from_secs(60);

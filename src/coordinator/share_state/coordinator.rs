@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tracing::debug;
 
 use super::machine::{Prune, Settings, StateMachine};
 use super::records::StateRecord;
 use super::requests::{DeleteTopics, Event, SharePartitionKey};
 use super::wire::StateCall;
 use crate::base::histogram::Histogram;
+use crate::base::logging::debug;
 use crate::base::{NodeId, TopicId};
 use crate::config::BrokerConfig;
 use crate::coordinator::hosted::Hosted;
@@ -30,6 +30,8 @@ use crate::protocol::error::Refusal;
 use crate::protocol::records::compress::Codec;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
+
+const LOGGER: &str = "barnabas::coordinator::share_state::coordinator";
 
 /// A load replays at most about twice this many records, which are 70 MB.
 const RECORDS_PER_ROUND: i64 = 250_000;

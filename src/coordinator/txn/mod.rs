@@ -17,8 +17,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tracing::info;
-
 use self::records::{Transaction, TxnRecord, TxnState, by_topic};
 use self::requests::{
     AddPartitions, Answer, AwaitCompletion, DescribeTransaction, EndTransaction, Event,
@@ -27,10 +25,13 @@ use self::requests::{
 };
 use self::transitions::{EPOCH_BUMP_VERSION, TxnMetadata};
 use crate::base::TopicPartition;
+use crate::base::logging::info;
 use crate::base::timers::Timers;
 use crate::coordinator::entry::JournalEntry;
 use crate::machine::{Machine, Now, Outcome, RequestId};
 use crate::protocol::error::ErrorCode;
+
+const LOGGER: &str = "barnabas::coordinator::txn";
 
 pub(crate) struct TxnSettings {
     /// The interval at which open transactions are checked for their timeout.

@@ -5,13 +5,15 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::Method;
 use serde::{Deserialize, Serialize};
-use tracing::info;
 
 use super::error::ApiError;
 use super::json::Json;
 use super::route::Route;
+use crate::base::logging::info;
 use crate::dev::cluster::Cluster;
 use crate::os::clock_jumps;
+
+const LOGGER: &str = "barnabas::dev::control::clock";
 
 /// 50 years. A timestamp of today stays positive when it is moved back that far.
 const TOTAL_MS_MAX: i64 = 50 * 365 * 24 * 3_600_000;

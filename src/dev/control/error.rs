@@ -7,12 +7,14 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
-use tracing::warn;
 
+use crate::base::logging::warn;
 use crate::dev::node::NotRunning;
 use crate::dev::pending::Pending;
 use crate::dev::{cluster, data_dir};
 use crate::os::log_limit::LogLimit;
+
+const LOGGER: &str = "barnabas::dev::control::error";
 
 /// The longest message in bytes. A message may quote a part of the request.
 const MESSAGE_BYTES_MAX: usize = 2000;

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::Method;
 use serde::{Deserialize, Serialize};
-use tracing::info;
 
 use super::error::ApiError;
 use super::json::Json;
@@ -14,8 +13,11 @@ use super::route::{Id, Route};
 use crate::api::faults::rule::{Disconnect, Effects, Rule, RuleError};
 use crate::api::faults::selection::Match;
 use crate::api::faults::table::{FaultId, FaultStatus};
+use crate::base::logging::info;
 use crate::dev::cluster::Cluster;
 use crate::protocol::error::ErrorCode;
+
+const LOGGER: &str = "barnabas::dev::control::faults";
 
 pub(super) fn routes() -> Vec<Route> {
     vec![

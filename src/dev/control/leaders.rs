@@ -6,12 +6,12 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::http::Method;
 use serde::{Deserialize, Serialize};
-use tracing::info;
 
 use super::error::ApiError;
 use super::json::Json;
 use super::nodes::broker_id;
 use super::route::Route;
+use crate::base::logging::info;
 use crate::base::{NodeId, TopicPartition};
 use crate::coordinator::group::requests::DescribeGroups;
 use crate::coordinator::shards;
@@ -22,6 +22,8 @@ use crate::dev::pending::{Pending, retry};
 use crate::metadata::image::topics::Partition;
 use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::protocol::text::STRING_BYTES_MAX;
+
+const LOGGER: &str = "barnabas::dev::control::leaders";
 
 /// The time for a new coordinator to load its partition.
 const LOAD_TIME_MAX: Duration = Duration::from_secs(20);

@@ -3,12 +3,13 @@
 
 use std::sync::Arc;
 
-use tracing::error;
-
 use super::log_dir::{CheckpointedOffsets, DeletedDir, LogDir, PartitionDir};
 use super::manager::{DamagedLog, LogDirs};
+use crate::base::logging::error;
 use crate::base::{DirectoryId, TopicId, TopicPartition};
 use crate::log::fault::Fault;
+
+const LOGGER: &str = "barnabas::log::dirs::damaged";
 
 impl LogDirs {
     /// Logs an error for a log that cannot be opened, and registers it as damaged. Its files are

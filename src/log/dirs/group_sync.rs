@@ -8,12 +8,14 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
-use tracing::warn;
 
+use crate::base::logging::warn;
 use crate::log::fault::Fault;
 use crate::log::log::Log;
 use crate::os::file_system::FileSystem;
 use crate::os::tasks;
+
+const LOGGER: &str = "barnabas::log::dirs::group_sync";
 
 /// The number of logs whose waits for the disk overlap while they are closed.
 const THREADS_MAX: usize = 16;

@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tracing::warn;
 
 use super::group_sync::GroupSync;
+use crate::base::logging::warn;
 use crate::base::{DirectoryId, TopicId, TopicPartition};
 use crate::log::checkpoint::{self, CLEANER_OFFSETS, HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
 use crate::log::config::LogConfig;
@@ -25,6 +25,8 @@ use crate::log::recovery::{self, LogOpenOptions, RecoveryProgress};
 use crate::os::disk::{Disk, DiskSpace, FileLock};
 use crate::os::node_threads;
 use crate::os::random;
+
+const LOGGER: &str = "barnabas::log::dirs::log_dir";
 
 /// The cluster and node that a log directory must belong to.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
-use tracing::warn;
 
 use super::log_dir::{DeletedDir, LockedDir, LogDir, NewLog, NodeIdentity, PartitionDir};
 use super::log_map::{LogHandle, LogMap};
+use crate::base::logging::warn;
 use crate::base::{DirectoryId, TopicId, TopicPartition};
 use crate::log::checkpoint::{HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
 use crate::log::config::LogConfig;
@@ -21,6 +21,8 @@ use crate::log::log::Log;
 use crate::log::recovery::RecoveryProgress;
 use crate::os::disk::Disk;
 use crate::os::tasks;
+
+const LOGGER: &str = "barnabas::log::dirs::manager";
 
 /// The available log directories and their logs.
 #[derive(Debug)]

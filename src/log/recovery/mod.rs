@@ -30,8 +30,6 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use tracing::warn;
-
 use super::active_segment::ActiveSegmentState;
 use super::checkpoint::{self, LEADER_EPOCHS};
 use super::clean::swap;
@@ -54,11 +52,14 @@ use super::segment::scan::{
     ScannedBatch,
 };
 use super::segment::{AppendedBatch, Segment};
+use crate::base::logging::warn;
 use crate::base::{LeaderEpoch, TopicId};
 use crate::protocol::records::batch::BadBatch;
 use start_position::RecoveryStart;
 
 pub(crate) use options::LogOpenOptions;
+
+const LOGGER: &str = "barnabas::log::recovery";
 
 /// Larger batches are skipped by a new read at the next header, smaller ones are read through.
 const SKIPPED_BATCH_BYTES: u64 = 4 * SEARCH_CHUNK_BYTES as u64;

@@ -9,13 +9,15 @@ use std::time::Duration;
 use kafka_protocol::messages::add_raft_voter_request::Listener;
 use kafka_protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
 use kafka_protocol::protocol::StrBytes;
-use tracing::{info, warn};
 
+use crate::base::logging::{info, warn};
 use crate::base::{Backoff, Uuid};
 use crate::client::{ClientError, Connection};
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
 use crate::quorum::view::QuorumView;
+
+const LOGGER: &str = "barnabas::quorum::changes::auto_join";
 
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(20);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);

@@ -6,10 +6,9 @@
 use std::future::pending;
 use std::time::Duration;
 
-use tracing::{info, warn};
-
 use super::probe::probe;
 use super::rules::by_id;
+use crate::base::logging::{info, warn};
 use crate::base::{Backoff, NodeId};
 use crate::metadata::record::Record;
 use crate::os::clock;
@@ -19,6 +18,8 @@ use crate::quorum::addresses::address_of;
 use crate::quorum::raft::voter::RunningVoter;
 use crate::quorum::storage::members::Member;
 use crate::quorum::view::QuorumView;
+
+const LOGGER: &str = "barnabas::quorum::changes::moved";
 
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(20);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);

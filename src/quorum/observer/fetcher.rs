@@ -13,9 +13,9 @@ use kafka_protocol::messages::{
     BrokerId, FetchRequest, FetchSnapshotRequest, TopicName, VoteRequest,
 };
 use kafka_protocol::protocol::{Encodable, StrBytes};
-use tracing::warn;
 
 use super::log_copy::{FetchInterruption, FetchSource, LogCopy};
+use crate::base::logging::warn;
 use crate::base::{LeaderEpoch, NodeId, Uuid};
 use crate::client::{ClientError, Connection, HostAndPort};
 use crate::metadata::names::CLUSTER_METADATA_TOPIC;
@@ -29,6 +29,8 @@ use crate::quorum::rpc::peers::decode_response;
 use crate::quorum::shared::{LeaderAndEpoch, Shared};
 use crate::quorum::storage::received::check_batches;
 use crate::quorum::storage::snapshot::{self, SnapshotId};
+
+const LOGGER: &str = "barnabas::quorum::observer::fetcher";
 
 /// How long the leader holds a fetch without new records (KafkaRaftClient.MAX_FETCH_WAIT_MS).
 const FETCH_WAIT: Duration = Duration::from_millis(500);

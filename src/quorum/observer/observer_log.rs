@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use tracing::info;
 
 use super::log_copy::{FetchInterruption, FetchSource, LogCopy};
+use crate::base::logging::info;
 use crate::client::HostAndPort;
 use crate::os::clock;
 use crate::protocol::records::batch::Batch;
@@ -19,6 +19,8 @@ use crate::quorum::storage::retention;
 use crate::quorum::storage::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
 use crate::quorum::storage::state_files::{LogStart, LogStartFile};
 use crate::quorum::storage::voter_history::VoterInfo;
+
+const LOGGER: &str = "barnabas::quorum::observer::observer_log";
 
 pub(crate) struct ObserverLog {
     shared: Arc<Shared>,

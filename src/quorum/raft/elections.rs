@@ -11,11 +11,11 @@ use openraft::raft::VoteRequest;
 use openraft::{Raft, ServerState};
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
-use tracing::{info, warn};
 
 use super::entry::{RaftTypes, epoch_of, log_id};
 use super::errors::consensus_fault;
 use crate::base::NodeId;
+use crate::base::logging::{info, warn};
 use crate::os::tasks::Tasks;
 use crate::os::{clock, random};
 use crate::quorum::election::action::{ElectionAction, ElectionWarning, ResignationCause};
@@ -27,6 +27,8 @@ use crate::quorum::rpc::peers::{Peers, RequestError};
 use crate::quorum::rpc::wire::{PreVoteRequest, PreVoteResponse, VoteState, VoterRequest};
 use crate::quorum::shared::Shared;
 use crate::quorum::storage::eligibility::EpochAndOffset;
+
+const LOGGER: &str = "barnabas::quorum::raft::elections";
 
 const PASSIVE: &str = "the metadata log of this controller is empty or incomplete, so it neither \
     votes nor founds a cluster until the other controllers have responded";

@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
-use tracing::warn;
 
 use super::elections::Elections;
 use super::numbering;
 use super::voter_requests::FetchedRequest;
+use crate::base::logging::warn;
 use crate::base::{NodeId, Uuid};
 use crate::client::HostAndPort;
 use crate::os::clock;
@@ -30,6 +30,8 @@ use crate::quorum::rpc::wire::{
 };
 use crate::quorum::shared::{LeaderAndEpoch, Shared};
 use crate::quorum::storage::snapshot::{SnapshotContent, SnapshotId};
+
+const LOGGER: &str = "barnabas::quorum::raft::fetching";
 
 /// How long a voter is without a leader before it checks whether it still is a voter. An election
 /// after the exit of a leader is over by then.

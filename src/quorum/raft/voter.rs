@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use openraft::{Config, Raft, ServerState, SnapshotPolicy};
 use tokio::sync::{mpsc, oneshot};
-use tracing::info;
 
 use super::elections::Elections;
 use super::entry::{RaftTypes, epoch_of};
@@ -17,6 +16,7 @@ use super::journal::{self, ProposalQueue};
 use super::state_machine::StateMachine;
 use super::store::LogStore;
 use super::voter_requests::{QueuedRequest, VoterRequests};
+use crate::base::logging::info;
 use crate::base::{LeaderEpoch, NodeId};
 use crate::os::tasks::{self, Tasks};
 use crate::quorum::fault::Fault;
@@ -27,6 +27,8 @@ use crate::quorum::settings::Settings;
 use crate::quorum::shared::{ElectedLeader, LeaderAndEpoch, Shared};
 use crate::quorum::storage::state_files::ElectionState;
 use crate::quorum::storage::{retention, snapshot};
+
+const LOGGER: &str = "barnabas::quorum::raft::voter";
 
 /// The number of requests of other voters that may wait for the quorum thread.
 const QUEUED_REQUESTS_MAX: usize = 16;

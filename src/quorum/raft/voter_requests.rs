@@ -9,7 +9,6 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
 use openraft::{Raft, Snapshot, StoredMembership, Vote};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
-use tracing::{info, warn};
 
 use super::admission;
 use super::elections::Elections;
@@ -18,6 +17,7 @@ use super::errors::consensus_fault;
 use super::numbering::{self, BatchPlace};
 use super::state_machine::raft_snapshot;
 use crate::base::NodeId;
+use crate::base::logging::{info, warn};
 use crate::protocol::records::batch::{Batch, Batches};
 use crate::quorum::election::action::ResignationCause;
 use crate::quorum::fault::{Fault, IoContext};
@@ -35,6 +35,8 @@ use crate::quorum::storage::eligibility::EpochAndOffset;
 use crate::quorum::storage::received::check_batches;
 use crate::quorum::storage::snapshot::{self, SnapshotId};
 use crate::quorum::storage::state_files::{LogStart, LogStartFile};
+
+const LOGGER: &str = "barnabas::quorum::raft::voter_requests";
 
 /// A request on its way to the quorum's thread.
 pub(crate) struct QueuedRequest {

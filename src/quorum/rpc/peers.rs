@@ -9,16 +9,18 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tracing::{info, warn};
 
 use super::rejection::{RejectedRequest, STOPPING};
 use super::wire::{PreVoteRequest, RequestHeader};
+use crate::base::logging::{info, warn};
 use crate::base::{NodeId, Uuid};
 use crate::os::clock;
 use crate::protocol::codec::{self, Field};
 use crate::protocol::records::control::VoterEndpoint;
 use crate::quorum::shared::Shared;
 use crate::quorum::storage::members::{Member, Members};
+
+const LOGGER: &str = "barnabas::quorum::rpc::peers";
 
 /// A request gets the time limit of requests once more for each such number of bytes.
 const BYTES_PER_TIMEOUT: usize = 2 << 20;

@@ -4,11 +4,12 @@ use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use tracing::warn;
-
+use crate::base::logging::warn;
 use crate::os::clock;
 use crate::protocol::codec::Malformed;
 use crate::quorum::fault::Fault;
+
+const LOGGER: &str = "barnabas::quorum::rpc::rejection";
 
 /// A sender repeats its request many times a second, so a reason is logged only this often.
 const REPEAT_AFTER: Duration = Duration::from_secs(60);

@@ -11,16 +11,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use tracing::warn;
 
 use super::members::Members;
 use super::scan::{self, ExpectedBatch};
 use super::segment::{self, FileSize, MetadataSegment, file_name, offset_in_file_name};
 use super::state_files::LogStart;
 use super::voter_history::{VoterHistory, VoterInfo};
+use crate::base::logging::warn;
 use crate::os::disk::{DirEntry, Disk, File};
 use crate::protocol::records::batch::{Batch, BatchHeader};
 use crate::quorum::fault::{Fault, IoContext};
+
+const LOGGER: &str = "barnabas::quorum::storage::log";
 
 const EPOCHS: &str = "leader-epoch-checkpoint";
 

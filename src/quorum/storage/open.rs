@@ -7,18 +7,19 @@
 
 use std::path::{Path, PathBuf};
 
-use tracing::info;
-
 use super::log::{MetadataLog, MetadataLogConfig};
 use super::snapshot::{self, SnapshotContent, SnapshotId};
 use super::state_files::{ElectionState, LogStart, LogStartFile, QuorumState, QuorumStateFormat};
 use super::voter_history::VoterInfo;
 use super::voter_state::{VoterFile, VoterState};
+use crate::base::logging::info;
 use crate::os::disk::{Disk, with_suffix};
 use crate::quorum::fault::{Fault, IoContext};
 use crate::quorum::settings::Settings;
 
 pub(crate) use super::snapshot::PARTITION_DIR;
+
+const LOGGER: &str = "barnabas::quorum::storage::open";
 
 const PARTITION_METADATA: &str = "partition.metadata";
 /// The content of `partition.metadata`; the topic id is the same in every cluster.

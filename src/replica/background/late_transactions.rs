@@ -6,8 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use tracing::warn;
-
+use crate::base::logging::warn;
 use crate::log::producers::OpenTransaction;
 use crate::os::clock;
 use crate::os::tasks::{self, Tasks};
@@ -15,6 +14,8 @@ use crate::replica::changed_partitions::PartitionKey;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
 use crate::replica::partition::config::duration_from_ms;
+
+const LOGGER: &str = "barnabas::replica::background::late_transactions";
 
 /// The time that a coordinator has to end a transaction after its timeout
 /// (ProducerStateManager.LATE_TRANSACTION_BUFFER_MS).

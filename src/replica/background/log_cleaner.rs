@@ -8,8 +8,8 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tracing::{debug, error, info};
 
+use crate::base::logging::{debug, error, info};
 use crate::config::BrokerConfig;
 use crate::log::clean::cleanable::CleanableRange;
 use crate::log::clean::cleaner::{
@@ -26,6 +26,8 @@ use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::config::duration_from_ms;
 use crate::replica::partition::{FetchIsolation, Partition};
 use crate::replica::throttler::Throttler;
+
+const LOGGER: &str = "barnabas::replica::background::log_cleaner";
 
 /// Time between two progress messages of a long compaction.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);

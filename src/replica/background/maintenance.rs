@@ -4,9 +4,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use tracing::warn;
-
 use crate::base::TopicPartition;
+use crate::base::logging::warn;
 use crate::config::options::Options;
 use crate::log::dirs::{Checkpoints, FailedDir};
 use crate::log::log::Log;
@@ -15,6 +14,8 @@ use crate::os::tasks::{self, Tasks};
 use crate::replica::dirs::failures::log_failed_dir;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::config::duration_from_ms;
+
+const LOGGER: &str = "barnabas::replica::background::maintenance";
 
 impl ReplicaManager {
     /// Writes the checkpoints and closes all logs. Nothing may be appended afterwards.

@@ -4,8 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use tracing::{info, warn};
-
+use crate::base::logging::{info, warn};
 use crate::log::record_ages::RecordAges;
 use crate::log::retention::{DeletionReason, RetentionPlan};
 use crate::os::clock;
@@ -14,6 +13,8 @@ use crate::replica::changed_partitions::WallClockMs;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
 use crate::replica::partition::config::duration_from_ms;
+
+const LOGGER: &str = "barnabas::replica::background::retention";
 
 impl Partition {
     /// Deletes segments by age and size. Returns the wall-clock time in milliseconds at which to

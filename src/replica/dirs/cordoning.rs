@@ -1,9 +1,10 @@
 //! Applies `cordoned.log.dirs` to the log directories of this broker (KIP-1066).
 
-use tracing::info;
-
 use crate::base::DirectoryId;
+use crate::base::logging::info;
 use crate::replica::manager::ReplicaManager;
+
+const LOGGER: &str = "barnabas::replica::dirs::cordoning";
 
 impl ReplicaManager {
     /// Marks the directories that the current options name, and no others.

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use tokio::sync::watch;
-use tracing::error;
 
 use crate::base::TopicPartition;
+use crate::base::logging::error;
 use crate::log::dirs::FailedDir;
 use crate::log::dirs::log_dir::LogDir;
 use crate::log::fault::Fault;
@@ -14,6 +14,8 @@ use crate::os::clock;
 use crate::os::disk::Disk;
 use crate::replica::background_work::FailedOperation;
 use crate::replica::manager::ReplicaManager;
+
+const LOGGER: &str = "barnabas::replica::dirs::failures";
 
 impl ReplicaManager {
     /// Whether the node can continue: a log directory works, and that of the metadata log has not

@@ -17,8 +17,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use tracing::{error, warn};
-
+use crate::base::logging::{error, warn};
 use crate::base::{DirectoryId, TopicPartition};
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::brokers::{EMPTY, LOST};
@@ -27,6 +26,8 @@ use crate::metadata::version::MetadataVersion;
 use crate::replica::changed_partitions::PartitionKey;
 use crate::replica::manager::{ReplicaManager, is_created_lazily};
 use crate::replica::partition::Partition;
+
+const LOGGER: &str = "barnabas::replica::dirs::lost_logs";
 
 impl ReplicaManager {
     /// Waits until the controller can no longer elect a replica in place of its lost log, and knows

@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::MutexGuard;
-use tracing::{error, info, warn};
 
+use crate::base::logging::{error, info, warn};
 use crate::base::{DirectoryId, TopicPartition};
 use crate::log::dirs::log_dir::{LogDir, NewLog};
 use crate::log::dirs::relocate::CopyError;
@@ -33,6 +33,8 @@ use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
 use crate::replica::partition::replica_move::{MoveStage, ReplicaMove};
 use crate::replica::throttler::Throttler;
+
+const LOGGER: &str = "barnabas::replica::dirs::moves";
 
 /// Number of bytes copied in one step; a larger batch is copied whole.
 const COPY_BYTES: usize = 1 << 20;

@@ -3,11 +3,13 @@
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tracing::info;
 
 use crate::base::TopicPartition;
+use crate::base::logging::info;
 use crate::log::dirs::LogCounts;
 use crate::log::recovery::RecoveryProgress;
+
+const LOGGER: &str = "barnabas::replica::dirs::recovery_progress";
 
 /// Minimum time between two progress messages.
 const MESSAGE_INTERVAL: Duration = Duration::from_secs(1);

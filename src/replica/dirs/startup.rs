@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use parking_lot::Mutex;
-use tracing::{error, info, warn};
 
 use super::recovery_progress::RecoveryProgressLog;
+use crate::base::logging::{error, info, warn};
 use crate::base::{TopicId, TopicPartition};
 use crate::log::dirs::log_dir::{LogDir, PartitionDir};
 use crate::log::dirs::{LoadOptions, LogHandle};
@@ -20,6 +20,8 @@ use crate::os::clock;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::metadata_updates::assigned_dir;
 use crate::replica::partition::config;
+
+const LOGGER: &str = "barnabas::replica::dirs::startup";
 
 impl ReplicaManager {
     /// Opens all existing logs and creates the partitions of this node. Other logs are set aside as

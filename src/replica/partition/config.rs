@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::isr::IsrLimits;
+use crate::base::logging::warn;
 use crate::config::options::{EffectiveOptions, Options};
 use crate::config::{BrokerConfig, CompressionType, OptionValues, TimestampType, TopicConfig};
 use crate::log::config::LogConfig;
@@ -14,6 +15,8 @@ use crate::metadata::names::SHARE_GROUP_STATE_TOPIC;
 use crate::protocol::records::batch;
 use crate::protocol::records::compress::{Codec, Compression};
 use crate::replica::quota::lists::ThrottledReplicas;
+
+const LOGGER: &str = "barnabas::replica::partition::config";
 
 /// Minimum decompressed size of a batch that is always allowed. Larger ones are allowed if
 /// `socket.request.max.bytes` allows larger requests.
@@ -105,7 +108,7 @@ pub(crate) fn partition_config(
         topic_overrides.map_or_else(OptionValues::new, |own| OptionValues::clone(own));
     let mut config = read_partition_config(&current, &topic_overrides).unwrap_or_else(|| {
         // A later release may have stored settings that this one does not support.
-        tracing::warn!(
+        warn!(
             topic,
             "cannot parse the configuration of this topic, using the broker's defaults"
         );

@@ -5,15 +5,16 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tracing::{debug, info, warn};
-
 use super::fetch_state::{BACKOFF, has_become_lasting};
+use crate::base::logging::{debug, info, warn};
 use crate::client::ControllerChannel;
 use crate::os::clock;
 use crate::protocol::alter_partition::{self, IsrDecision, IsrProposal};
 use crate::replica::changed_partitions::PartitionKey;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::config::duration_from_ms;
+
+const LOGGER: &str = "barnabas::replica::replication::alter_isr";
 
 /// How long a request may take before it is sent again with the current proposals.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);

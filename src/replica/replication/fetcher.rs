@@ -19,7 +19,6 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use kafka_protocol::messages::{FetchResponse, ListOffsetsRequest, ListOffsetsResponse};
 use tokio::sync::watch;
-use tracing::{debug, warn};
 
 use super::assignment::{AssignedPartition, Difference, FetcherAssignment};
 use super::config::FetcherConfig;
@@ -27,6 +26,7 @@ use super::fetch_state::{BACKOFF, FetchState, Truncation, has_become_lasting};
 use super::follower_append::run_blocking;
 use super::follower_throttle::{self, Admission, FollowerThrottle, Place};
 use super::leader_link::{Exchange, FetcherId, LeaderLink, Outcome};
+use crate::base::logging::{debug, warn};
 use crate::base::{Backoff, NodeId};
 use crate::client::NodeConnector;
 use crate::metadata::version::MetadataVersion;
@@ -40,6 +40,8 @@ use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
 use crate::replica::partition::leader_contact::ResponseTime;
 use crate::replica::quota::{Grant, Peer, Side, Transfer};
+
+const LOGGER: &str = "barnabas::replica::replication::fetcher";
 
 /// How long a new partition waits for the current response. A busy leader responds in this time,
 /// which saves a new connection.

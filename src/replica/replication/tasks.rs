@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use tokio::sync::watch;
-use tracing::error;
 
 use super::assignment::{AssignedPartitions, FetcherAssignment};
 use super::config::FetcherConfig;
 use super::fetcher::Fetcher;
 use super::leader_link::FetcherId;
 use crate::base::NodeId;
+use crate::base::logging::error;
 use crate::client::{ControllerChannel, NodeConnector};
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::brokers::Brokers;
@@ -19,6 +19,8 @@ use crate::os::tasks::Tasks;
 use crate::replica::changed_partitions::PartitionKey;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
+
+const LOGGER: &str = "barnabas::replica::replication::tasks";
 
 impl ReplicaManager {
     /// Starts to fetch from leaders and to maintain the ISR of the partitions that this node leads,

@@ -7,9 +7,8 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use tracing::{info, warn};
-
 use super::fetch_state::Truncation;
+use crate::base::logging::{info, warn};
 use crate::log::dirs::log_dir::LogDir;
 use crate::log::fault::Fault;
 use crate::log::log::Log;
@@ -18,6 +17,8 @@ use crate::protocol::follower_fetch::FollowerPosition;
 use crate::replica::fault::{FollowerFault, PartitionFault};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
+
+const LOGGER: &str = "barnabas::replica::replication::truncation";
 
 impl ReplicaManager {
     /// Truncates a log that is still at `position`. Blocks on disk I/O.

@@ -2,18 +2,19 @@
 
 use std::time::Duration;
 
-use tracing::warn;
-
 use super::credentials::StoredCredentials;
 use super::oauth::TokenCheck;
 use super::plain::Passwords;
 use super::scram::Challenged;
 use super::step::{Identity, Step};
+use crate::base::logging::warn;
 use crate::config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
 use crate::config::{BrokerConfig, ConfigError};
 use crate::os::clock;
 use crate::os::tasks::Tasks;
 use crate::security::scram;
+
+const LOGGER: &str = "barnabas::security::sasl::listener";
 
 /// The settings of a listener with SASL. As in Kafka, they do not change while the node runs.
 pub(crate) struct ListenerSasl {

@@ -8,14 +8,16 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use tracing::warn;
 
 use super::certificate::Certificate;
 use super::contents::{KeyEntry, KeyStore};
 use super::error::TlsError;
 use super::identity::{self, Identity};
 use super::name::format_name;
+use crate::base::logging::warn;
 use crate::os::clock;
+
+const LOGGER: &str = "barnabas::security::tls::keys";
 
 /// At least one private key, each with its alias and its certificates.
 #[derive(Debug)]

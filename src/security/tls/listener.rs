@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use rustls::pki_types::CertificateDer;
-use tracing::warn;
 
 use super::certificate::Certificate;
 use super::error::TlsError;
@@ -19,6 +18,7 @@ use super::name::format_name;
 use super::rehearsal::{self, Failure};
 use super::reload::{Reloader, Users};
 use super::settings::Settings;
+use crate::base::logging::warn;
 use crate::config::BrokerConfig;
 use crate::config::listeners::SecurityProtocol;
 use crate::config::roles::Membership;
@@ -26,6 +26,8 @@ use crate::config::tls::TlsOptions;
 use crate::os::clock;
 use crate::os::tasks::{self, Tasks};
 use crate::security::principal::Principal;
+
+const LOGGER: &str = "barnabas::security::tls::listener";
 
 /// The interval at which the files of key stores and trust stores are checked for changes.
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(10);

@@ -7,14 +7,16 @@
 use std::sync::Arc;
 
 use rustls::ClientConfig;
-use tracing::{info, warn};
 
 use super::error::{StoreRole, TlsError};
 use super::identity::{self, IncompatibleStore};
 use super::settings::Settings;
 use super::{rehearsal, source};
+use crate::base::logging::{info, warn};
 use crate::config::tls::TlsOptions;
 use crate::os::disk::FileVersion;
+
+const LOGGER: &str = "barnabas::security::tls::reload";
 
 /// Trust comes first, since a new key may need a new authority.
 const ROLES: [StoreRole; 2] = [StoreRole::Trust, StoreRole::Key];

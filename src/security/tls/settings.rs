@@ -10,7 +10,6 @@ use rustls::{
     CipherSuite, ClientConfig, ServerConfig, SupportedCipherSuite, SupportedProtocolVersion,
     version,
 };
-use tracing::warn;
 
 use super::error::{StoreRole, TlsError};
 use super::expiry::{self, CertificateExpiry};
@@ -19,8 +18,11 @@ use super::keys::Keys;
 use super::source;
 use super::trust::Trust;
 use super::verify::{ClientVerifier, ServerVerifier};
+use crate::base::logging::warn;
 use crate::config::tls::{ClientAuth, TlsOptions};
 use crate::os::disk::FileVersion;
+
+const LOGGER: &str = "barnabas::security::tls::settings";
 
 /// Options with the contents of their stores.
 #[derive(Clone)]

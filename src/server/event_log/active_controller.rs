@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tracing::{info, warn};
 
 use super::lasting::log_while_it_lasts;
 use crate::base::NodeId;
+use crate::base::logging::{info, warn};
 use crate::os::tasks::Tasks;
 use crate::quorum::QuorumView;
+
+const LOGGER: &str = "barnabas::server::event_log::active_controller";
 
 /// An election with the default timeouts ends within this time.
 const DELAY: Duration = Duration::from_secs(5);

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tracing::error;
-
 use super::lasting::log_while_it_lasts;
 use crate::base::examples::Examples;
+use crate::base::logging::error;
 use crate::os::tasks::Tasks;
 use crate::replica::manager::ReplicaManager;
+
+const LOGGER: &str = "barnabas::server::event_log::directories";
 
 /// The failure itself is logged with its cause, so the first reminder can wait.
 const DELAY: Duration = Duration::from_secs(60);

@@ -1,11 +1,12 @@
 //! Logs the differences between two states of a partition. The log replaces many such lines with a
 //! summary.
 
-use tracing::{info, warn};
-
+use crate::base::logging::{info, warn};
 use crate::base::{NodeId, TopicPartition};
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::topics::{LeaderRecovery, Partition};
+
+const LOGGER: &str = "barnabas::server::event_log::partition_changes";
 
 /// Logs a changed leader or else a changed ISR, and the steps of a reassignment. `image` has `after`.
 pub(super) fn log_change(

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tracing::{info, warn};
 
 use super::lasting::log_while_it_lasts;
 use super::partition_changes::log_change;
 use crate::base::examples::Examples;
+use crate::base::logging::{info, warn};
 use crate::base::{NodeId, TopicId, TopicPartition};
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::ResourceType;
@@ -23,6 +23,8 @@ use crate::os::tasks::Tasks;
 use crate::quorum::QuorumView;
 use crate::replica::manager::ReplicaManager;
 use crate::server::parts::NodeParts;
+
+const LOGGER: &str = "barnabas::server::event_log::partitions";
 
 /// A comparison visits all partitions of a changed topic, so the changes of this time share one.
 const PAUSE: Duration = Duration::from_millis(50);

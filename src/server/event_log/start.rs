@@ -1,13 +1,14 @@
 //! The lines with which a node introduces itself.
 
-use tracing::info;
-
+use crate::base::logging::info;
 use crate::base::version::{COMMIT, RELEASE};
 use crate::config::BrokerConfig;
 use crate::config::listeners::{Endpoint, print_endpoints};
 use crate::metadata::record;
 use crate::quorum::QuorumView;
 use crate::server::preflight::StartPlan;
+
+const LOGGER: &str = "barnabas::server::event_log::start";
 
 /// Logs what is known before any check, so that a failed start names its version too.
 pub(in crate::server) fn log_version(config: &BrokerConfig) {

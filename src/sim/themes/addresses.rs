@@ -3,15 +3,16 @@
 
 use std::net::IpAddr;
 
-use tracing::info;
-
 use super::steps::{sleep_ms, start_all, stir_clients};
+use crate::base::logging::info;
 use crate::os::sim::{self, net::Detour};
 use crate::sim::admin;
 use crate::sim::client::Client;
 use crate::sim::faults::divert;
 use crate::sim::node::{BROKER_PORT, CONTROLLER_PORT};
 use crate::sim::world::World;
+
+const LOGGER: &str = "barnabas::sim::themes::addresses";
 
 pub(super) async fn run(mut client: Client) {
     let world = client.world.clone();

@@ -5,16 +5,17 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use tracing::info;
-
 use super::steps::{sleep_ms, stir_clients};
 use crate::base::NodeId;
+use crate::base::logging::info;
 use crate::os::sim::net::{self, Detour, Link};
 use crate::os::{clock, sim};
 use crate::sim::client::Client;
 use crate::sim::faults::divert;
 use crate::sim::node::{BROKER_PORT, CONTROLLER_PORT, SimNode};
 use crate::sim::world::World;
+
+const LOGGER: &str = "barnabas::sim::themes::links";
 
 /// With the heartbeat interval before it and the retries after it, a fault of this length stays below
 /// the session timeout.

@@ -1,14 +1,15 @@
 //! A rolling restart in which a node gets a wrong option. It may refuse to start, but it must not harm
 //! the others or the metadata, and the right options bring it back.
 
-use tracing::info;
-
 use super::steps::{sleep_ms, stir_clients};
+use crate::base::logging::info;
 use crate::os::sim;
 use crate::sim::admin;
 use crate::sim::client::Client;
 use crate::sim::node::{BOTH, BROKER, BROKER_PORT, CONTROLLER, CONTROLLER_PORT, SimNode};
 use crate::sim::world::World;
+
+const LOGGER: &str = "barnabas::sim::themes::options";
 
 const VOTERS: &str = "controller.quorum.voters";
 const LOG_DIRS: &str = "log.dirs";

@@ -2,15 +2,17 @@
 //! records only if its last leader has lost them.
 
 use futures_util::future::join_all;
-use tracing::info;
 
 use super::steps::{sleep_ms, start_all, stir_clients};
+use crate::base::logging::info;
 use crate::os::sim;
 use crate::os::sim::host::Crash;
 use crate::sim::client::Client;
 use crate::sim::stored::replica_dir;
 use crate::sim::world::World;
 use crate::sim::{write_history, writer};
+
+const LOGGER: &str = "barnabas::sim::themes::outage";
 
 pub(super) async fn run(client: Client) {
     let world = &client.world;

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use tracing::info;
 
 use super::steps::sleep_ms;
+use crate::base::logging::info;
 use crate::os::sim;
 use crate::os::sim::net::Detour;
 use crate::sim::client::Client;
@@ -14,6 +14,8 @@ use crate::sim::faults::{self, divert};
 use crate::sim::node::CONTROLLER_PORT;
 use crate::sim::topics::QUEUES;
 use crate::sim::world::World;
+
+const LOGGER: &str = "barnabas::sim::themes::shares";
 
 /// Long enough for the end of a session, and for members to use both leaders afterwards.
 const ISOLATION: Duration = Duration::from_secs(6);

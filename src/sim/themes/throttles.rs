@@ -4,10 +4,9 @@
 
 use std::time::Duration;
 
-use tracing::info;
-
 use super::steps::{sleep_ms, start_all, stir_clients};
 use crate::base::NodeId;
+use crate::base::logging::info;
 use crate::metadata::image::configs::{Resource, ResourceType};
 use crate::os::sim::net::Link;
 use crate::os::{clock, sim};
@@ -19,6 +18,8 @@ use crate::sim::node::CONTROLLER_PORT;
 use crate::sim::world::World;
 use crate::sim::write_history::{PARTITIONS, TOPIC};
 use crate::sim::{admin, producer, stored, writer};
+
+const LOGGER: &str = "barnabas::sim::themes::throttles";
 
 /// The topic whose move is timed. It gets no records meanwhile.
 const BULK: &str = "bulk";

@@ -8,10 +8,10 @@ use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
     AddRaftVoterRequest, RemoveRaftVoterRequest, UpdateFeaturesRequest,
 };
-use tracing::info;
 
 use super::steps::{sleep_ms, stir_clients};
 use crate::base::Uuid;
+use crate::base::logging::info;
 use crate::os::sim;
 use crate::os::sim::host::Crash;
 use crate::os::sim::net::Link;
@@ -20,6 +20,8 @@ use crate::sim::admin;
 use crate::sim::client::{Client, succeeded, text};
 use crate::sim::node::{BROKER_PORT, CONTROLLER_PORT};
 use crate::sim::world::World;
+
+const LOGGER: &str = "barnabas::sim::themes::voters";
 
 /// What the faults can cause. A change that was sent before may have taken effect.
 const REFUSALS: &[ErrorCode] = &[

@@ -3,8 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use tracing::warn;
-
 use super::super::exception::{EXECUTION_EXCEPTION, Exception};
 use super::super::offsets::{EARLIEST, LATEST, Partition, list_offsets};
 use super::super::options::Options;
@@ -17,9 +15,12 @@ use super::partitions::{Selection, partitions_of};
 use super::plan::{self, PlannedOffset};
 use super::requests::{commit_offsets, committed_offsets, describe_group};
 use super::time;
+use crate::base::logging::warn;
 use crate::client::Cluster;
 use crate::os::clock;
 use crate::protocol::error::ErrorCode;
+
+const LOGGER: &str = "barnabas::tools::consumer_groups::reset";
 
 pub(in crate::tools) type Offsets = BTreeMap<Partition, i64>;
 

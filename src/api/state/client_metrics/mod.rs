@@ -23,7 +23,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use kafka_protocol::messages::PushTelemetryRequest;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Semaphore, watch};
-use tracing::warn;
 
 pub(crate) use self::instances::InstanceSeries;
 use self::instances::{Instances, Push, Sender};
@@ -31,6 +30,7 @@ use self::series::{Payload, PayloadError, PushedSeries};
 pub(in crate::api) use self::subscriptions::cut_property;
 use self::subscriptions::{Client, ClientSubscription};
 use crate::base::Uuid;
+use crate::base::logging::warn;
 use crate::os::clock;
 use crate::os::log_limit::LogLimit;
 use crate::os::tasks::{self, Tasks};
@@ -38,6 +38,8 @@ use crate::protocol::error::ErrorCode;
 use crate::protocol::records::compress::Codec;
 use crate::quorum::PublishedImage;
 use crate::security::session::Session;
+
+const LOGGER: &str = "barnabas::api::state::client_metrics";
 
 /// The largest push that the thread of its connection decodes, as sent and after decompression.
 const INLINE_BYTES_MAX: usize = 16 << 10;

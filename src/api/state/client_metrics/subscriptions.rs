@@ -6,14 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use regex_lite::Regex;
-use tracing::warn;
 
+use crate::base::logging::warn;
 use crate::base::{Uuid, java_regex};
 use crate::config::client_metrics::{ClientMetricsConfig, parse_match};
 use crate::config::order::sort_like_java;
 use crate::metadata::image::configs::{Configs, DynamicOptions, ResourceType};
 use crate::protocol::records::checksum::crc32c;
 use crate::security::session::ClientSoftware;
+
+const LOGGER: &str = "barnabas::api::state::client_metrics::subscriptions";
 
 /// The interval of a client without a subscription, and the longest one of any client.
 const INTERVAL_MS_MAX: i32 = 300_000;

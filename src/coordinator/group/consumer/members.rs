@@ -10,6 +10,7 @@ use super::config::GroupConfig;
 use super::heartbeat::{self, DecisionInputs, GroupDraft, HeartbeatOutcome};
 use super::migration;
 use super::subscription;
+use crate::base::logging::{info, warn};
 use crate::coordinator::group::machine::{
     Deadline, Effect, EventContext, GroupMachine, MetadataView, member_deadlines,
 };
@@ -27,6 +28,8 @@ use crate::coordinator::group::state::group::Group;
 use crate::coordinator::group::state::rebalance::{Cause, Reason};
 use crate::coordinator::group::state::share::NEVER_ASSIGNED;
 use crate::protocol::error::{ErrorCode, Refusal};
+
+const LOGGER: &str = "barnabas::coordinator::group::consumer::members";
 
 impl GroupMachine {
     pub(in crate::coordinator::group) fn consumer(&self, id: &str) -> Option<&ConsumerGroup> {
@@ -199,10 +202,9 @@ impl GroupMachine {
             self.once_appended(ctx, move |machine, _| {
                 machine.timers.cancel(&revocation);
                 let (group, member) = (&*group, &*member);
-                tracing::info!(
+                info!(
                     group,
-                    member,
-                    "a static member has left and keeps its assignment"
+                    member, "a static member has left and keeps its assignment"
                 );
             });
         } else {
@@ -378,7 +380,7 @@ impl GroupMachine {
         };
         let draft = heartbeat::apply_resolved_regexes(group, req.resolved, req.version, &inputs);
         if let Err(refusal) = self.check_size(&draft.records) {
-            tracing::warn!(group = %req.group, %refusal, "resolved topics do not fit a record");
+            warn!(group = %req.group, %refusal, "resolved topics do not fit a record");
             return;
         }
         let cause = (draft.group.epoch != group.epoch).then(|| Cause::new(Reason::TopicsChanged));

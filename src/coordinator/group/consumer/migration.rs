@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use super::heartbeat::GroupDraft;
 use super::subscription;
+use crate::base::logging::info;
 use crate::config::BrokerConfig;
 use crate::coordinator::group::machine::{Deadline, EventContext, GroupMachine};
 use crate::coordinator::group::modern::assignment::Assignment;
@@ -25,6 +26,8 @@ use crate::protocol::subscription::{
     Assignment as NamedAssignment, NamedPartitions, PROTOCOL_TYPE, Subscription,
     subscription_version as named_version,
 };
+
+const LOGGER: &str = "barnabas::coordinator::group::consumer::migration";
 
 /// Whether `group.consumer.migration.policy` allows this direction: "upgrade" or "downgrade".
 fn migration_is_allowed(config: &BrokerConfig, way: &str) -> bool {
@@ -233,7 +236,7 @@ impl GroupMachine {
         self.timers.cancel(&Deadline::Join(id.clone()));
         self.timers.cancel(&Deadline::Sync(id.clone()));
         let protocol = self.groups.get(&id).map_or("consumer", |it| it.kind());
-        tracing::info!(group = %id, "the group switches to the {protocol} protocol");
+        info!(group = %id, "the group switches to the {protocol} protocol");
         let mut gone: Vec<_> = group.pending.iter().cloned().collect();
         for (member_id, member) in &mut group.members {
             gone.push(member_id.clone());
@@ -284,7 +287,7 @@ impl GroupMachine {
             for member in &before {
                 machine.cancel_member_deadlines(&id, member);
             }
-            tracing::info!(group = %id, "the group switches back to the classic protocol");
+            info!(group = %id, "the group switches back to the classic protocol");
             machine.set_converted_group(ctx, &id, classic);
             if rebalances {
                 machine.prepare_rebalance(ctx, &id);

@@ -9,9 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tracing::warn;
-
 use crate::base::TopicId;
+use crate::base::logging::warn;
 use crate::coordinator::group::machine::{Effect, EventContext, GroupMachine, StateChange};
 use crate::coordinator::group::modern::assignment::Assignment;
 use crate::coordinator::group::requests::{
@@ -26,6 +25,8 @@ use crate::coordinator::group::state::share_partitions::{
 use crate::coordinator::share_state::{InitializeState, SharePartitionKey};
 use crate::machine::RequestId;
 use crate::protocol::error::{ErrorCode, Refusal};
+
+const LOGGER: &str = "barnabas::coordinator::group::share::states";
 
 /// The time between two attempts to initialize partitions, however many members a group has, unless
 /// `group.share.initialize.retry.interval.ms` is shorter.

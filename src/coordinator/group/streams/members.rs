@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use tracing::info;
-
 use super::admission::{GroupDraft, find_sender};
 use super::heartbeat::{self, DecisionInputs, TransientChanges};
 use super::settings::StreamsSettings;
+use crate::base::logging::info;
 use crate::coordinator::group::machine::{Deadline, EventContext, GroupMachine};
 use crate::coordinator::group::modern::draft::Replay;
 use crate::coordinator::group::rebalance_log::log_static_replacement;
@@ -24,6 +23,8 @@ use crate::protocol::error::{ErrorCode, Refusal};
 use crate::protocol::newer::streams_heartbeat::{
     StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
 };
+
+const LOGGER: &str = "barnabas::coordinator::group::streams::members";
 
 impl GroupMachine {
     pub(in crate::coordinator::group) fn streams(&self, id: &str) -> Option<&StreamsGroup> {

@@ -1,18 +1,19 @@
 //! The server's step of OAUTHBEARER. A listener takes either signed or unsecured tokens.
 
-use tracing::warn;
-
 use super::endpoint::Endpoint;
 use super::jwt::{InvalidToken, Jwt};
 use super::message;
 use super::signed::SignedTokens;
 use super::unsecured::UnsecuredTokens;
+use crate::base::logging::warn;
 use crate::config::ConfigError;
 use crate::config::sasl::SaslOptions;
 use crate::os::clock;
 use crate::os::tasks::Tasks;
 use crate::security::principal::Principal;
 use crate::security::sasl::step::{Identity, Rejection, Step};
+
+const LOGGER: &str = "barnabas::security::sasl::oauth::check";
 
 const KEYS_OPTION: &str = "sasl.oauthbearer.jwks.endpoint.url";
 

@@ -6,15 +6,17 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use tokio::sync::{Notify, watch};
-use tracing::{info, warn};
 
 use super::endpoint::{Endpoint, HttpError};
 use super::keys::KeySet;
 use crate::base::Backoff;
+use crate::base::logging::{info, warn};
 use crate::config::ConfigError;
 use crate::config::sasl::SaslOptions;
 use crate::os::clock;
 use crate::os::disk::Disk;
+
+const LOGGER: &str = "barnabas::security::sasl::oauth::key_source";
 
 /// The least time between two requests to the issuer that clients can cause.
 const REQUEST_INTERVAL_MIN: Duration = Duration::from_secs(1);

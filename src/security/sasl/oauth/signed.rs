@@ -3,14 +3,16 @@
 use std::sync::Arc;
 
 use jsonwebtoken::Algorithm;
-use tracing::warn;
 
 use super::endpoint::Endpoint;
 use super::jwt::{Claims, InvalidToken, Jwt};
 use super::key_source::KeySource;
 use super::keys::KeySet;
+use crate::base::logging::warn;
 use crate::config::ConfigError;
 use crate::config::sasl::SaslOptions;
+
+const LOGGER: &str = "barnabas::security::sasl::oauth::signed";
 
 pub(super) struct SignedTokens {
     pub(super) keys: Arc<KeySource>,

@@ -10,15 +10,17 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 use tokio::sync::Mutex;
-use tracing::warn;
 
 use super::endpoint::{Endpoint, Form, HttpError};
 use super::jwt::Jwt;
 use super::message;
 use super::unsecured::UnsecuredIssuer;
+use crate::base::logging::warn;
 use crate::config::sasl::SaslOptions;
 use crate::config::{ConfigError, OptionValues};
 use crate::os::clock;
+
+const LOGGER: &str = "barnabas::security::sasl::oauth::token_source";
 
 /// The least time from a failed request to the next one. Nodes try to connect far more often.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
