@@ -19,6 +19,7 @@ use super::context::{BrokerServices, NodeServices};
 use super::controller::{ActiveController, ControllerServices};
 use super::definition::find_api;
 use super::faults::RequestControls;
+use super::new_interceptor;
 use super::state::client_metrics::ClientMetrics;
 use super::state::fetch_session::FetchSessionCache;
 use super::table::APIS;
@@ -124,8 +125,11 @@ impl TestBroker {
     /// Starts a broker without ACLs that injects faults.
     pub(super) async fn controlled(controls: Arc<RequestControls>) -> Self {
         let mut broker = Self::with(None, Vec::new()).await;
-        broker.dispatcher =
-            ApiDispatcher::for_controlled_broker(&broker.services, controls, Connections::new());
+        broker.dispatcher = ApiDispatcher::for_broker(
+            APIS,
+            &broker.services,
+            Some(new_interceptor(controls, Connections::new())),
+        );
         broker
     }
 
@@ -209,6 +213,7 @@ impl TestBroker {
             location: quorum.location(),
             connector: NodeConnector::new("CONTROLLER", None),
             local: Some(Arc::new(LocalDispatcher::new(
+                APIS,
                 controller.clone(),
                 "CONTROLLER",
             ))),
@@ -247,9 +252,9 @@ impl TestBroker {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 9092));
         Self {
             metadata,
-            dispatcher: ApiDispatcher::for_broker(&services),
+            dispatcher: ApiDispatcher::for_broker(APIS, &services, None),
             services,
-            controller: ApiDispatcher::Controller(controller),
+            controller: ApiDispatcher::for_controller(APIS, controller),
             session: Arc::new(Session {
                 // Requests for delegation tokens need a listener with authentication.
                 listener: "SASL_PLAINTEXT".into(),

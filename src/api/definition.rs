@@ -1,8 +1,10 @@
 //! What the table of APIs says about each of them.
 
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     AddPartitionsToTxnRequest, FetchRequest, GetTelemetrySubscriptionsRequest,
     PushTelemetryRequest, WriteTxnMarkersRequest,
@@ -11,8 +13,7 @@ use kafka_protocol::protocol::Request;
 
 use super::context::RequestContext;
 use super::controller::ControllerContext;
-use super::faults::ClientApi;
-use super::serve::{ReceivedRequest, ReplyFuture};
+use super::serve::{ReceivedRequest, Refuse, Reply, ReplyFuture};
 use crate::protocol::chunk::Chunks;
 use crate::protocol::error::Refusal;
 use crate::protocol::header::RequestPrefix;
@@ -20,26 +21,23 @@ use crate::protocol::voter::VoterMessageRequest;
 use crate::security::session::ListenerKind;
 
 /// One Kafka API: its versions, where it is served, and its handler.
-pub(super) struct Api {
-    pub(super) key: i16,
-    pub(super) request_type: &'static str,
-    pub(super) min: i16,
-    pub(super) max: i16,
+pub(crate) struct Api {
+    pub(crate) key: i16,
+    pub(crate) request_type: &'static str,
+    pub(crate) min: i16,
+    pub(crate) max: i16,
     /// The lowest version that ApiVersions reports; it may be lower than `min`.
-    pub(super) advertised_min: i16,
-    pub(super) pipelining: Pipelining,
-    pub(super) is_flexible: fn(i16) -> bool,
-    pub(super) handlers: Handlers,
+    pub(crate) advertised_min: i16,
+    pub(crate) pipelining: Pipelining,
+    pub(crate) is_flexible: fn(i16) -> bool,
+    pub(crate) handlers: Handlers,
     /// Decodes the body of a request, and encodes its refusal.
-    pub(super) refuse: fn(RequestPrefix, &Bytes, &Refusal) -> Option<Chunks>,
-    /// Decodes bytes as a request and encodes its refusal; false if the bytes are no request.
-    #[cfg(test)]
-    pub(super) refuses: fn(&[u8], i16) -> bool,
+    pub(crate) refuse: fn(RequestPrefix, &Bytes, &Refusal) -> Option<Chunks>,
 }
 
 impl Api {
     /// Whether ApiVersions lists this API on a kind of listener.
-    pub(super) fn is_listed_on(&self, kind: ListenerKind) -> bool {
+    pub(crate) fn is_listed_on(&self, kind: ListenerKind) -> bool {
         match kind {
             ListenerKind::Broker => self.handlers.broker.is_some(),
             ListenerKind::Controller => {
@@ -49,7 +47,7 @@ impl Api {
     }
 
     /// Whether this API serves clients that push their metrics.
-    pub(super) fn is_telemetry(&self) -> bool {
+    pub(crate) fn is_telemetry(&self) -> bool {
         [
             GetTelemetrySubscriptionsRequest::KEY,
             PushTelemetryRequest::KEY,
@@ -58,7 +56,7 @@ impl Api {
     }
 
     /// Whether only nodes send this request to a kind of listener.
-    pub(super) fn is_between_nodes(&self, kind: ListenerKind, version: i16) -> bool {
+    pub(crate) fn is_between_nodes(&self, kind: ListenerKind, version: i16) -> bool {
         match kind {
             ListenerKind::Broker => {
                 self.key == WriteTxnMarkersRequest::KEY
@@ -71,38 +69,86 @@ impl Api {
         }
     }
 
-    pub(super) fn name(&self) -> &'static str {
+    pub(crate) fn name(&self) -> &'static str {
         let name = self.request_type;
         name.strip_suffix("Request").unwrap_or(name)
     }
 }
 
-pub(super) const METADATA_KEY: i16 = 3;
-pub(super) const API_VERSIONS_KEY: i16 = 18;
+pub(crate) const METADATA_KEY: i16 = 3;
+pub(crate) const API_VERSIONS_KEY: i16 = 18;
 /// The APIs of the share coordinator.
 const SHARE_STATE_KEYS: RangeInclusive<i16> = 83..=87;
 
 /// Finds an API in a table that is sorted by key.
-pub(super) fn find_api(apis: &[Api], key: i16) -> Option<&Api> {
+pub(crate) fn find_api(apis: &[Api], key: i16) -> Option<&Api> {
     let index = apis.binary_search_by_key(&key, |api| api.key).ok()?;
     Some(&apis[index])
 }
 
-pub(super) type Handler<C> = fn(C, ReceivedRequest) -> ReplyFuture;
+pub(crate) type Handler<C> = fn(C, ReceivedRequest) -> ReplyFuture;
+
+/// The execution of a decoded request.
+pub(crate) type Handling<R> = BoxFuture<'static, Result<Reply<<R as Refuse>::Response>, Refusal>>;
+
+/// The two ways into the handler of an API on a broker.
+pub(crate) struct BrokerHandler<R: Refuse> {
+    /// Decodes a request, executes it and encodes the response.
+    pub(crate) serve: Handler<RequestContext>,
+    /// Executes a request that an [`Interceptor`] has decoded.
+    pub(crate) execute: fn(RequestContext, Arc<R>) -> Handling<R>,
+}
+
+/// Makes a [`BrokerHandler`] of an async function. That function and the codecs of its messages
+/// are compiled where this macro is called, and so with the optimization of that crate.
+macro_rules! broker_handler {
+    ($request:ty, $handler:path) => {{
+        use $crate::api::context::RequestContext;
+        use $crate::api::definition::{BrokerHandler, Handling};
+        use $crate::api::serve::{ReceivedRequest, ReplyFuture, handle_request};
+
+        // Another crate would compile an inlined function again.
+        #[inline(never)]
+        fn serve(context: RequestContext, call: ReceivedRequest) -> ReplyFuture {
+            Box::pin(handle_request(context, call, $handler))
+        }
+
+        #[inline(never)]
+        fn execute(
+            context: RequestContext,
+            request: std::sync::Arc<$request>,
+        ) -> Handling<$request> {
+            Box::pin($handler(context.into(), request))
+        }
+
+        BrokerHandler::<$request> { serve, execute }
+    }};
+}
+
+pub(crate) use broker_handler;
+
+/// Gets the requests of clients in place of their handlers, on a broker of `barnabas dev`.
+pub(crate) trait Interceptor: Send + Sync {
+    /// Executes a request, or passes it on to `handler`.
+    fn intercept(
+        &self,
+        context: RequestContext,
+        call: ReceivedRequest,
+        handler: Handler<RequestContext>,
+    ) -> ReplyFuture;
+}
 
 /// The handlers of an API on the listeners of a broker and of a controller.
-pub(super) struct Handlers {
-    pub(super) broker: Option<Handler<RequestContext>>,
-    pub(super) controller: Option<Handler<ControllerContext>>,
-    /// The broker's handler once more, for injected faults; `None` if the API is exempt from them.
-    pub(super) of_clients: Option<ClientApi>,
+pub(crate) struct Handlers {
+    pub(crate) broker: Option<Handler<RequestContext>>,
+    pub(crate) controller: Option<Handler<ControllerContext>>,
     /// Whether the controller executes the request when it arrives in an Envelope.
-    pub(super) is_forwarded: bool,
+    pub(crate) is_forwarded: bool,
 }
 
 /// Whether later requests of a connection are executed while the response to this one is pending.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Pipelining {
+pub(crate) enum Pipelining {
     Never,
     /// Only if the request is small, since a pending request keeps its partitions in memory.
     IfSmall,
@@ -113,7 +159,7 @@ pub(super) enum Pipelining {
 const SMALL_BYTES: usize = 64 << 10;
 
 impl Pipelining {
-    pub(super) fn allows(self, body: &Bytes) -> bool {
+    pub(crate) fn allows(self, body: &Bytes) -> bool {
         match self {
             Self::Never => false,
             Self::IfSmall => body.len() <= SMALL_BYTES,

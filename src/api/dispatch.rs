@@ -11,8 +11,7 @@ use super::context::{NodeContext, NodeServices, RequestContext};
 use super::controller::{ControllerContext, ControllerServices, RequestOrigin};
 use super::data::simple_fetch::fetch_immediately;
 use super::data::simple_produce::produce_immediately;
-use super::definition::{API_VERSIONS_KEY, Api, Handler, METADATA_KEY, find_api};
-use super::faults::{self, BrokerControls};
+use super::definition::{API_VERSIONS_KEY, Api, Handler, Interceptor, METADATA_KEY, find_api};
 use super::serve::{ReceivedRequest, ReplyFuture, RequestFacts};
 use super::text::to_str_bytes;
 use super::throttle::ClientThrottle;
@@ -45,7 +44,8 @@ pub(super) fn call_broker(
 /// Like [`call_broker`], with injected faults and a journal for the requests of clients.
 pub(super) fn call_controlled_broker(
     apis: &[Api],
-    (handles, controls): (&BrokerHandles, &Arc<BrokerControls>),
+    handles: &BrokerHandles,
+    interceptor: &dyn Interceptor,
     session: &Arc<Session>,
     frame: Bytes,
 ) -> ReplyFuture {
@@ -54,9 +54,9 @@ pub(super) fn call_controlled_broker(
         let endpoints = &ctx.node.options.startup_config().endpoints;
         let is_exempt = *session.listener == *endpoints.inter_broker
             || api.is_between_nodes(session.kind, ctx.version);
-        match api.handlers.of_clients.filter(|_| !is_exempt) {
-            Some(api) => faults::intercept(controls, api, ctx, call, handler),
-            None => handler(ctx, call),
+        match is_exempt {
+            true => handler(ctx, call),
+            false => interceptor.intercept(ctx, call, handler),
         }
     })
 }

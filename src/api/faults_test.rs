@@ -15,8 +15,8 @@ use super::faults::journal::{Entry, Outcome};
 use super::faults::rule::{Effects, Rule};
 use super::faults::selection::Match;
 use super::new_request_controls;
-use super::table::APIS;
 use super::table::tests::small_bytes;
+use super::table::{APIS, client_api, refuses};
 use crate::protocol::error::ErrorCode::{
     self, NotCoordinator, PolicyViolation, RebootstrapRequired, UnstableOffsetCommit,
 };
@@ -95,10 +95,10 @@ async fn random_requests_of_every_version_get_the_error_if_they_count_as_hits() 
     let bodies = Vec::from_iter((0..400).map(small_bytes));
     let mut hit_versions = 0;
     // A fetch without partitions is not hit, and would wait.
-    let is_tested = |api: &&Api| api.handlers.of_clients.is_some() && api.name() != "Fetch";
+    let is_tested = |api: &&Api| client_api(api.key).is_some() && api.name() != "Fetch";
     for api in APIS.iter().filter(is_tested) {
         for version in api.min..=api.max {
-            for body in bodies.iter().filter(|body| (api.refuses)(body, version)) {
+            for body in bodies.iter().filter(|body| refuses(api.key, body, version)) {
                 story.fail("{}", PolicyViolation);
                 let response = story.broker.call(frame(api, version, body)).await;
                 let Some(entry) = story.entry().filter(|it| it.fault.is_some()) else {

@@ -5,6 +5,7 @@
 //! - `dispatch`: reads the header of a request and calls its handler.
 //! - `table`: all APIs with their versions and handlers.
 //! - `definition`: one row of that table.
+//! - `frequent`: the handlers that are optimized.
 //!
 //! The handlers, by subject:
 //! - `data`: writes and reads records.
@@ -49,7 +50,9 @@ mod envelope;
 pub(crate) mod errors;
 pub(crate) mod faults;
 mod forward;
+mod frequent;
 mod groups;
+mod interceptor;
 mod local_client;
 mod refusals;
 mod response_errors;
@@ -74,5 +77,7 @@ mod access_test;
 #[cfg(test)]
 mod faults_test;
 
+pub(crate) use self::interceptor::{new_interceptor, new_request_controls};
 pub(crate) use self::local_client::LocalClient;
-pub(crate) use self::service::{ApiDispatcher, LocalDispatcher, new_request_controls};
+pub(crate) use self::service::{ApiDispatcher, LocalDispatcher};
+pub(crate) use self::table::APIS;

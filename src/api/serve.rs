@@ -28,10 +28,10 @@ use crate::protocol::response::EncodeResponse;
 const LOGGER: &str = "barnabas::api::serve";
 
 /// The execution of a request.
-pub(super) type ReplyFuture = BoxFuture<'static, Result<EncodedReply, CloseConnection>>;
+pub(crate) type ReplyFuture = BoxFuture<'static, Result<EncodedReply, CloseConnection>>;
 
 /// The result of a request handler.
-pub(super) enum Reply<T> {
+pub(crate) enum Reply<T> {
     Now(T),
     Pending(BoxFuture<'static, T>),
     /// The response is pending, and the connection's next request is executed only after it.
@@ -48,7 +48,7 @@ impl<T> From<T> for Reply<T> {
 }
 
 /// A request for which an error response can be created.
-pub(super) trait Refuse {
+pub(crate) trait Refuse {
     type Response;
 
     /// Creates the response to a request that failed as a whole.
@@ -66,28 +66,28 @@ pub(super) trait Refuse {
 }
 
 /// A request whose header was decoded; the body is not decoded yet.
-pub(super) struct ReceivedRequest {
-    pub(super) facts: RequestFacts,
-    pub(super) body: Bytes,
+pub(crate) struct ReceivedRequest {
+    pub(crate) facts: RequestFacts,
+    pub(crate) body: Bytes,
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct RequestFacts {
-    pub(super) api_key: i16,
+pub(crate) struct RequestFacts {
+    pub(crate) api_key: i16,
     /// The bytes of header and body.
-    pub(super) size: usize,
-    pub(super) correlation_id: i32,
+    pub(crate) size: usize,
+    pub(crate) correlation_id: i32,
     /// Whether metrics count the request.
-    pub(super) is_counted: bool,
+    pub(crate) is_counted: bool,
     /// The start and the end, by the stopwatch, of the work that several requests have shared.
-    pub(super) shared_work: Option<(u64, u64)>,
+    pub(crate) shared_work: Option<(u64, u64)>,
     /// Whether the next requests may be executed while the response to this one is pending.
-    pub(super) allows_pipelining: bool,
+    pub(crate) allows_pipelining: bool,
 }
 
 /// Decodes a request, calls its handler and encodes the response. The handler takes the context of
 /// its role, or the part that both roles have.
-pub(super) async fn handle_request<C, D, R, T, H, F>(
+pub(crate) async fn handle_request<C, D, R, T, H, F>(
     context: C,
     call: ReceivedRequest,
     handler: H,
@@ -130,7 +130,7 @@ fn refuse<R: Refuse>(request: &R, version: i16, refusal: &Refusal) -> Reply<R::R
 }
 
 /// A request from its header to its end.
-pub(super) struct Execution {
+pub(crate) struct Execution {
     allows_pipelining: bool,
     version: i16,
     correlation_id: i32,
@@ -141,7 +141,7 @@ pub(super) struct Execution {
 }
 
 impl Execution {
-    pub(super) fn begin(context: &NodeContext, call: RequestFacts) -> Self {
+    pub(crate) fn begin(context: &NodeContext, call: RequestFacts) -> Self {
         let client_id = context.client_id.as_deref();
         Self {
             meter: match &context.node.request_stats {
@@ -170,7 +170,7 @@ impl Execution {
     }
 
     /// Encodes the result of the handler, now or once it is ready.
-    pub(super) fn finish<R: ?Sized, T>(
+    pub(crate) fn finish<R: ?Sized, T>(
         mut self,
         reply: Reply<T>,
     ) -> Result<EncodedReply, CloseConnection>
@@ -209,7 +209,7 @@ impl Execution {
     }
 
     /// Executes `work` as a part of the request.
-    pub(super) async fn run<O>(&mut self, mut work: BoxFuture<'_, O>) -> O {
+    pub(crate) async fn run<O>(&mut self, mut work: BoxFuture<'_, O>) -> O {
         poll_fn(|cx| self.poll(work.as_mut(), cx)).await
     }
 
@@ -281,7 +281,7 @@ impl Execution {
 
 /// Executes a request that has no connection. Returns the header and the body of its response, or
 /// the reason why there is none.
-pub(super) async fn response_bytes(reply: ReplyFuture) -> Result<Bytes, String> {
+pub(crate) async fn response_bytes(reply: ReplyFuture) -> Result<Bytes, String> {
     let chunks = match reply.await {
         Ok(EncodedReply::Now(chunks)) => Ok(chunks),
         Ok(EncodedReply::Pending { response, .. }) => response.await,

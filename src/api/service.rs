@@ -7,17 +7,13 @@ use futures_util::future::BoxFuture;
 
 use super::context::{BrokerServices, NodeServices};
 use super::controller::{ControllerServices, RequestOrigin};
-use super::definition::find_api;
+use super::definition::{Api, Interceptor, find_api};
 use super::dispatch::{
     call_broker, call_broker_immediately, call_controlled_broker, call_controller,
 };
-use super::faults::selection::ApiCatalog;
-use super::faults::{BrokerControls, RequestControls};
 use super::serve::{self, ReplyFuture};
-use super::table::APIS;
 use super::workers::BrokerHandles;
 use crate::client::LocalController;
-use crate::net::registry::Connections;
 use crate::net::{Received, Replies, Service};
 use crate::protocol::chunk::Chunks;
 use crate::protocol::error::Refusal;
@@ -27,34 +23,44 @@ use crate::security::quota::limits::AddressLimits;
 use crate::security::session::{ListenerKind, Session};
 
 /// Passes each request to the handler of its API in one role of the node.
-pub(crate) enum ApiDispatcher {
+pub(crate) struct ApiDispatcher {
+    apis: &'static [Api],
+    role: Role,
+}
+
+enum Role {
     Broker(BrokerHandles),
     /// A broker of `barnabas dev`, with injected faults and a journal.
-    ControlledBroker(BrokerHandles, Arc<BrokerControls>),
+    ControlledBroker(BrokerHandles, Box<dyn Interceptor>),
     Controller(Arc<ControllerServices>),
 }
 
 impl ApiDispatcher {
-    pub(crate) fn for_broker(broker: &Arc<BrokerServices>) -> Self {
-        Self::Broker(BrokerHandles::new(broker))
+    pub(crate) fn for_broker(
+        apis: &'static [Api],
+        broker: &Arc<BrokerServices>,
+        interceptor: Option<Box<dyn Interceptor>>,
+    ) -> Self {
+        let handles = BrokerHandles::new(broker);
+        let role = match interceptor {
+            Some(interceptor) => Role::ControlledBroker(handles, interceptor),
+            None => Role::Broker(handles),
+        };
+        Self { apis, role }
     }
 
-    pub(crate) fn for_controlled_broker(
-        broker: &Arc<BrokerServices>,
-        requests: Arc<RequestControls>,
-        connections: Arc<Connections>,
+    pub(crate) fn for_controller(
+        apis: &'static [Api],
+        controller: Arc<ControllerServices>,
     ) -> Self {
-        let controls = Arc::new(BrokerControls {
-            requests,
-            connections,
-        });
-        Self::ControlledBroker(BrokerHandles::new(broker), controls)
+        let role = Role::Controller(controller);
+        Self { apis, role }
     }
 
     fn node(&self) -> &NodeServices {
-        match self {
-            Self::Broker(broker) | Self::ControlledBroker(broker, _) => &broker.services().node,
-            Self::Controller(controller) => &controller.node,
+        match &self.role {
+            Role::Broker(broker) | Role::ControlledBroker(broker, _) => &broker.services().node,
+            Role::Controller(controller) => &controller.node,
         }
     }
 }
@@ -70,14 +76,18 @@ impl Service for ApiDispatcher {
     }
 
     fn call(&self, session: &Arc<Session>, frame: Bytes) -> ReplyFuture {
-        match self {
-            Self::Broker(broker) => call_broker(APIS, broker, session, frame),
-            Self::ControlledBroker(broker, controls) => {
-                call_controlled_broker(APIS, (broker, controls), session, frame)
+        match &self.role {
+            Role::Broker(broker) => call_broker(self.apis, broker, session, frame),
+            Role::ControlledBroker(broker, interceptor) => {
+                call_controlled_broker(self.apis, broker, &**interceptor, session, frame)
             }
-            Self::Controller(controller) => {
-                call_controller(APIS, controller, session, RequestOrigin::Connection, frame)
-            }
+            Role::Controller(controller) => call_controller(
+                self.apis,
+                controller,
+                session,
+                RequestOrigin::Connection,
+                frame,
+            ),
         }
     }
 
@@ -87,39 +97,37 @@ impl Service for ApiDispatcher {
         received: Received<'_>,
         replies: Replies<'_>,
     ) -> Option<usize> {
-        match self {
-            Self::Broker(broker) => {
-                call_broker_immediately(APIS, broker, session, received, replies)
+        match &self.role {
+            Role::Broker(broker) => {
+                call_broker_immediately(self.apis, broker, session, received, replies)
             }
             // Requests that are executed in the read buffer would bypass rules and journal.
-            Self::ControlledBroker(..) | Self::Controller(_) => None,
+            Role::ControlledBroker(..) | Role::Controller(_) => None,
         }
     }
 
     fn refuse(&self, mut frame: Bytes, refusal: &Refusal) -> Option<Chunks> {
         let prefix = RequestPrefix::parse(&frame)?;
-        let api = find_api(APIS, prefix.api_key);
+        let api = find_api(self.apis, prefix.api_key);
         let api = api.filter(|api| (api.min..=api.max).contains(&prefix.api_version))?;
         header::strip_request_header(&mut frame, (api.is_flexible)(prefix.api_version)).ok()?;
         (api.refuse)(prefix, &frame, refusal)
     }
 }
 
-/// Creates the rules and the journal for the nodes of one process.
-pub(crate) fn new_request_controls() -> Arc<RequestControls> {
-    let apis = APIS.iter();
-    let apis = apis.map(|api| (api.name(), api.handlers.of_clients.map(|it| it.parts)));
-    Arc::new(RequestControls::new(ApiCatalog::new(apis)))
-}
-
 /// Passes the requests of this node to the handlers of its own controller.
 pub(crate) struct LocalDispatcher {
+    apis: &'static [Api],
     controller: Arc<ControllerServices>,
     session: Arc<Session>,
 }
 
 impl LocalDispatcher {
-    pub(crate) fn new(controller: Arc<ControllerServices>, listener: &str) -> Self {
+    pub(crate) fn new(
+        apis: &'static [Api],
+        controller: Arc<ControllerServices>,
+        listener: &str,
+    ) -> Self {
         let kind = ListenerKind::Controller;
         let session = Arc::new(Session::without_connection(
             listener,
@@ -127,6 +135,7 @@ impl LocalDispatcher {
             Principal::ANONYMOUS,
         ));
         Self {
+            apis,
             controller,
             session,
         }
@@ -136,7 +145,7 @@ impl LocalDispatcher {
 impl LocalController for LocalDispatcher {
     fn execute(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
         let reply = call_controller(
-            APIS,
+            self.apis,
             &self.controller,
             &self.session,
             RequestOrigin::ThisNode,

@@ -31,15 +31,14 @@ use kafka_protocol::protocol::HeaderVersion;
 
 use super::context::NodeContext;
 use super::controller::ControllerContext;
-use super::definition::{Api, Handlers, Pipelining};
+use super::definition::{Api, Handlers, Pipelining, broker_handler};
 use super::faults::{self, ClientApi, Injectable};
 use super::serve::{self, Reply};
 use super::{
-    admin, cluster, data, envelope, forward, groups, security, telemetry, transactions, versions,
+    admin, cluster, data, envelope, forward, frequent, groups, security, telemetry, transactions,
+    versions,
 };
-use crate::coordinator::share_state::{
-    DeleteState, InitializeState, ReadState, ReadSummary, WriteState,
-};
+use crate::coordinator::share_state::{DeleteState, InitializeState, ReadState, ReadSummary};
 use crate::protocol::error::Refusal;
 use crate::protocol::newer::add_voter::AddRaftVoterRequest;
 use crate::protocol::newer::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
@@ -68,7 +67,8 @@ macro_rules! apis {
     ($($request:ident $key:literal
        [$min:literal ..= $max:literal $(, listed from $advertised:literal)?]
        $roles:ident $($pipelining:ident)?; $($handler:path),+;)*) => {
-        pub(super) static APIS: &[Api] = &[$(Api {
+        /// All APIs, sorted by key.
+        pub(crate) static APIS: &[Api] = &[$(Api {
             key: $key,
             request_type: stringify!($request),
             min: $min,
@@ -78,79 +78,116 @@ macro_rules! apis {
             is_flexible: |version| $request::header_version(version) >= 2,
             handlers: handlers!($request, $roles, $($handler),+),
             refuse: security::sasl::encode_refusal::<$request>,
-            #[cfg(test)]
-            refuses: tests::encodes_a_refusal::<$request>,
         }),*];
+
+        /// Returns what injected faults need of an API; `None` if the API is exempt from them.
+        pub(super) fn client_api(key: i16) -> Option<ClientApi> {
+            match key {
+                $($key => of_clients!($request, $roles, $($handler),+),)*
+                _ => None,
+            }
+        }
+
+        /// Decodes bytes as a request and encodes its refusal; false if the bytes are no request.
+        #[cfg(test)]
+        pub(super) fn refuses(key: i16, bytes: &[u8], version: i16) -> bool {
+            match key {
+                $($key => tests::encodes_a_refusal::<$request>(bytes, version),)*
+                _ => false,
+            }
+        }
     };
 }
 
 /// Assigns handlers to roles. Of two handlers, the first is that of the broker.
 macro_rules! handlers {
-    ($request:ident, Broker, $handler:path) => {
-        handlers!(@ handler!($handler), None, of_clients!($request, $handler), false)
-    };
     ($request:ident, Controller, $handler:path) => {
-        handlers!(@ None, handler!($handler), None, false)
+        Handlers {
+            broker: None,
+            controller: on_controller!(Both, $handler),
+            is_forwarded: false,
+        }
     };
-    ($request:ident, Both, $handler:path) => {
-        handlers!($request, Both, $handler, $handler)
+    ($request:ident, $roles:ident, $($handler:path),+) => {
+        Handlers {
+            broker: Some(on_broker!($request, $roles, $($handler),+).serve),
+            controller: on_controller!($roles, $($handler),+),
+            is_forwarded: is_forwarded!($roles),
+        }
     };
-    ($request:ident, Both, $broker:path, $controller:path) => {
-        handlers!(@ handler!($broker), handler!($controller), of_clients!($request, $broker), false)
+}
+
+/// `Frequent` is like `Broker`, with a handler that [`frequent`] has compiled.
+macro_rules! on_broker {
+    ($request:ident, Frequent, $compiled:path $(, $controller:path)?) => {
+        $compiled
     };
     ($request:ident, Forwarded, $controller:path) => {
-        handlers!($request, Forwarded, forward::forward::<$request>, $controller)
+        broker_handler!($request, forward::forward::<$request>)
     };
-    ($request:ident, Forwarded, $broker:path, $controller:path) => {
-        handlers!(@ handler!($broker), handler!($controller), of_clients!($request, $broker), true)
+    ($request:ident, $roles:ident, $handler:path $(, $controller:path)?) => {
+        broker_handler!($request, $handler)
     };
-    (@ $broker:expr, $controller:expr, $of_clients:expr, $is_forwarded:literal) => {
-        Handlers {
-            broker: $broker,
-            controller: $controller,
-            of_clients: $of_clients,
-            is_forwarded: $is_forwarded,
-        }
+}
+
+macro_rules! on_controller {
+    (Broker, $broker:path) => {
+        None
+    };
+    (Frequent, $broker:path) => {
+        None
+    };
+    ($roles:ident, $broker:path, $handler:path) => {
+        on_controller!(Both, $handler)
+    };
+    ($roles:ident, $handler:path) => {
+        Some(|context, call| Box::pin(serve::handle_request(context, call, $handler)))
+    };
+}
+
+macro_rules! is_forwarded {
+    (Forwarded) => {
+        true
+    };
+    ($roles:ident) => {
+        false
     };
 }
 
 /// Faults reach neither a login, which `net` performs, nor what only brokers send.
 macro_rules! of_clients {
-    (SaslAuthenticateRequest, $handler:path) => {
+    (SaslAuthenticateRequest, $($rest:tt)+) => {
         None
     };
-    (SaslHandshakeRequest, $handler:path) => {
+    (SaslHandshakeRequest, $($rest:tt)+) => {
         None
     };
-    (WriteTxnMarkersRequest, $handler:path) => {
+    (WriteTxnMarkersRequest, $($rest:tt)+) => {
         None
     };
-    (InitializeShareGroupStateRequest, $handler:path) => {
+    (InitializeShareGroupStateRequest, $($rest:tt)+) => {
         None
     };
-    (ReadShareGroupStateRequest, $handler:path) => {
+    (ReadShareGroupStateRequest, $($rest:tt)+) => {
         None
     };
-    (WriteShareGroupStateRequest, $handler:path) => {
+    (WriteShareGroupStateRequest, $($rest:tt)+) => {
         None
     };
-    (DeleteShareGroupStateRequest, $handler:path) => {
+    (DeleteShareGroupStateRequest, $($rest:tt)+) => {
         None
     };
-    (ReadShareGroupStateSummaryRequest, $handler:path) => {
+    (ReadShareGroupStateSummaryRequest, $($rest:tt)+) => {
         None
     };
-    ($request:ident, $handler:path) => {
+    ($request:ident, Controller, $handler:path) => {
+        None
+    };
+    ($request:ident, $($rest:tt)+) => {
         Some(ClientApi {
             parts: <$request as Injectable>::PARTS,
-            decode: |body, version| faults::decode(body, version, $handler),
+            decode: |body, version| faults::decode(body, version, on_broker!($request, $($rest)+)),
         })
-    };
-}
-
-macro_rules! handler {
-    ($handler:path) => {
-        Some(|context, call| Box::pin(serve::handle_request(context, call, $handler)))
     };
 }
 
@@ -179,15 +216,15 @@ macro_rules! pipelining {
 // other capabilities of a broker from the lowest version of Produce (KAFKA-18659).
 apis! {
     // request                          key versions               roles; handlers
-    ProduceRequest                       0 [3..=13, listed from 0] Broker pipelined; data::produce::produce;
-    FetchRequest                         1 [4..=18]                Both pipelined_if_small; data::fetch::fetch, cluster::metadata_log::fetch;
-    ListOffsetsRequest                   2 [1..=11]                Broker; data::list_offsets::list_offsets;
-    MetadataRequest                      3 [0..=13]                Broker; cluster::metadata::metadata;
-    OffsetCommitRequest                  8 [2..=10]                Broker; groups::offsets::commit;
+    ProduceRequest                       0 [3..=13, listed from 0] Frequent pipelined; frequent::PRODUCE;
+    FetchRequest                         1 [4..=18]                Frequent pipelined_if_small; frequent::FETCH, cluster::metadata_log::fetch;
+    ListOffsetsRequest                   2 [1..=11]                Frequent; frequent::LIST_OFFSETS;
+    MetadataRequest                      3 [0..=13]                Frequent; frequent::METADATA;
+    OffsetCommitRequest                  8 [2..=10]                Frequent; frequent::OFFSET_COMMIT;
     OffsetFetchRequest                   9 [1..=10]                Broker; groups::offset_fetch::fetch;
     FindCoordinatorRequest              10 [0..=6]                 Broker; groups::find_coordinator::find;
     JoinGroupRequest                    11 [0..=9]                 Broker; groups::classic::join;
-    HeartbeatRequest                    12 [0..=4]                 Broker; groups::classic::heartbeat;
+    HeartbeatRequest                    12 [0..=4]                 Frequent; frequent::HEARTBEAT;
     LeaveGroupRequest                   13 [0..=5]                 Broker; groups::classic::leave;
     SyncGroupRequest                    14 [0..=5]                 Broker; groups::classic::sync;
     DescribeGroupsRequest               15 [0..=6]                 Broker; groups::classic::describe;
@@ -199,11 +236,11 @@ apis! {
     DeleteRecordsRequest                21 [0..=2]                 Broker; admin::records::delete;
     InitProducerIdRequest               22 [0..=5]                 Broker; transactions::producers::init_producer_id;
     OffsetForLeaderEpochRequest         23 [2..=4]                 Broker; data::list_offsets::offset_for_leader_epoch;
-    AddPartitionsToTxnRequest           24 [0..=5]                 Broker; transactions::lifecycle::add_partitions;
-    AddOffsetsToTxnRequest              25 [0..=4]                 Broker; transactions::lifecycle::add_offsets;
-    EndTxnRequest                       26 [0..=5]                 Broker; transactions::lifecycle::end;
-    WriteTxnMarkersRequest              27 [1..=2]                 Broker; transactions::lifecycle::write_markers;
-    TxnOffsetCommitRequest              28 [0..=6]                 Broker; transactions::offsets::commit;
+    AddPartitionsToTxnRequest           24 [0..=5]                 Frequent; frequent::ADD_PARTITIONS_TO_TXN;
+    AddOffsetsToTxnRequest              25 [0..=4]                 Frequent; frequent::ADD_OFFSETS_TO_TXN;
+    EndTxnRequest                       26 [0..=5]                 Frequent; frequent::END_TXN;
+    WriteTxnMarkersRequest              27 [1..=2]                 Frequent; frequent::WRITE_TXN_MARKERS;
+    TxnOffsetCommitRequest              28 [0..=6]                 Frequent; frequent::TXN_OFFSET_COMMIT;
     DescribeAclsRequest                 29 [1..=3]                 Both; security::acls::describe;
     CreateAclsRequest                   30 [1..=3]                 Forwarded; security::acls::forward::<CreateAclsRequest>, security::acls::create;
     DeleteAclsRequest                   31 [1..=3]                 Forwarded; security::acls::forward::<DeleteAclsRequest>, security::acls::delete;
@@ -240,7 +277,7 @@ apis! {
     DescribeTransactionsRequest         65 [0..=0]                 Broker; transactions::listing::describe;
     ListTransactionsRequest             66 [0..=2]                 Broker; transactions::listing::list;
     AllocateProducerIdsRequest          67 [0..=0]                 Controller; transactions::producers::allocate_producer_ids;
-    ConsumerGroupHeartbeatRequest       68 [0..=1]                 Broker; groups::consumer::heartbeat;
+    ConsumerGroupHeartbeatRequest       68 [0..=1]                 Frequent; frequent::CONSUMER_GROUP_HEARTBEAT;
     ConsumerGroupDescribeRequest        69 [0..=1]                 Broker; groups::consumer::describe;
     ControllerRegistrationRequest       70 [0..=0]                 Controller; cluster::registration::register_controller;
     GetTelemetrySubscriptionsRequest    71 [0..=0]                 Broker; telemetry::get_subscriptions;
@@ -248,15 +285,15 @@ apis! {
     AssignReplicasToDirsRequest         73 [0..=0]                 Controller; cluster::replica_changes::assign_to_dirs;
     ListConfigResourcesRequest          74 [0..=1]                 Broker; admin::configs::list_resources;
     DescribeTopicPartitionsRequest      75 [0..=0]                 Broker; cluster::metadata::describe_topic_partitions;
-    ShareGroupHeartbeatRequest          76 [1..=1]                 Broker; groups::share::heartbeat;
+    ShareGroupHeartbeatRequest          76 [1..=1]                 Frequent; frequent::SHARE_GROUP_HEARTBEAT;
     ShareGroupDescribeRequest           77 [1..=1]                 Broker; groups::share::describe;
-    ShareFetchRequest                   78 [1..=2]                 Broker; data::share::fetch::share_fetch;
-    ShareAcknowledgeRequest             79 [1..=2]                 Broker; data::share::acknowledge::share_acknowledge;
+    ShareFetchRequest                   78 [1..=2]                 Frequent; frequent::SHARE_FETCH;
+    ShareAcknowledgeRequest             79 [1..=2]                 Frequent; frequent::SHARE_ACKNOWLEDGE;
     AddRaftVoterRequest                 80 [0..=1]                 Forwarded; cluster::voters::forward_add_voter, cluster::voters::add_voter;
     RemoveRaftVoterRequest              81 [0..=0]                 Forwarded; cluster::voters::remove_voter;
     InitializeShareGroupStateRequest    83 [0..=0]                 Broker; groups::share_state::serve::<InitializeState>;
     ReadShareGroupStateRequest          84 [0..=0]                 Broker; groups::share_state::serve::<ReadState>;
-    WriteShareGroupStateRequest         85 [0..=1]                 Broker; groups::share_state::serve::<WriteState>;
+    WriteShareGroupStateRequest         85 [0..=1]                 Frequent; frequent::WRITE_SHARE_GROUP_STATE;
     DeleteShareGroupStateRequest        86 [0..=0]                 Broker; groups::share_state::serve::<DeleteState>;
     ReadShareGroupStateSummaryRequest   87 [0..=1]                 Broker; groups::share_state::serve::<ReadSummary>;
     StreamsGroupHeartbeatRequest        88 [0..=1]                 Broker; groups::streams::heartbeat;
@@ -322,7 +359,7 @@ pub(super) mod tests {
             for version in api.min..=api.max {
                 let mut read = 0;
                 for seed in 0..400 {
-                    read += u32::from((api.refuses)(&small_bytes(seed), version));
+                    read += u32::from(refuses(api.key, &small_bytes(seed), version));
                 }
                 let name = api.name();
                 assert!(read > 0, "{name} v{version}: no bytes are a request");

@@ -17,6 +17,7 @@ use super::{
 };
 use crate::api::ApiDispatcher;
 use crate::api::context::BrokerServices;
+use crate::api::{APIS, new_interceptor};
 use crate::base::logging::error;
 use crate::client::ControllerRoute;
 use crate::coordinator::group_coordinator::GroupCoordinator;
@@ -198,14 +199,9 @@ fn serve_clients(
     listeners: OpenListeners,
     tasks: &Tasks,
 ) {
-    let dispatcher = match &node.dev {
-        Some(dev) => ApiDispatcher::for_controlled_broker(
-            &services,
-            dev.requests.clone(),
-            listeners.connections.clone(),
-        ),
-        None => ApiDispatcher::for_broker(&services),
-    };
+    let controls = node.dev.as_ref().map(|dev| dev.requests.clone());
+    let interceptor = controls.map(|it| new_interceptor(it, listeners.connections.clone()));
+    let dispatcher = ApiDispatcher::for_broker(APIS, &services, interceptor);
     listeners.serve(dispatcher, node, tasks);
     node.view.broker.set(services);
 }

@@ -8,6 +8,7 @@ use super::fault::Fault;
 use super::listeners::BoundListeners;
 use super::parts::NodeParts;
 use super::{authorization, exit_watch, settings};
+use crate::api::APIS;
 use crate::api::controller::{ActiveController, ControllerServices};
 use crate::api::{ApiDispatcher, LocalDispatcher};
 use crate::base::NodeId;
@@ -63,7 +64,7 @@ pub(super) async fn start(
         applied: node.applied.subscribe(),
         route,
     });
-    let dispatcher = ApiDispatcher::Controller(services.clone());
+    let dispatcher = ApiDispatcher::for_controller(APIS, services.clone());
     listeners.listen()?.serve(dispatcher, node, listener_tasks);
     if config.controller_quorum_auto_join_enable && !node.quorum.is_only_voter() {
         let quorum = node.quorum.clone();
@@ -72,7 +73,7 @@ pub(super) async fn start(
     }
     node.view.controller.set(services.clone());
     let listener = settings::controller_listener(config);
-    Ok(Arc::new(LocalDispatcher::new(services, listener)))
+    Ok(Arc::new(LocalDispatcher::new(APIS, services, listener)))
 }
 
 fn record_moved_voters(node: &NodeParts, active: ActiveController) {

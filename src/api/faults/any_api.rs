@@ -13,11 +13,12 @@ use kafka_protocol::protocol::Decodable;
 use super::injection::{Amend, Failure, Injectable, Injection};
 use super::selection::{Part, PartKinds};
 use crate::api::context::RequestContext;
+use crate::api::definition::BrokerHandler;
 use crate::api::response_errors::ResponseErrors;
 use crate::api::serve::Reply;
 use crate::api::throttle::ThrottledResponse;
 use crate::protocol::chunk::Chunks;
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::protocol::error::ErrorCode;
 use crate::protocol::fetch::FetchResponseFrame;
 use crate::protocol::request;
 use crate::protocol::response::EncodeResponse;
@@ -46,28 +47,21 @@ pub(in crate::api) trait AnyRequest: Send + Sync {
     ) -> BoxFuture<'static, Reply<AnyResponse>>;
 }
 
-type Handling<T> = BoxFuture<'static, Result<Reply<T>, Refusal>>;
-type Handler<R, T> = Box<dyn FnOnce(RequestContext, Arc<R>) -> Handling<T> + Send + Sync>;
-
 struct Decoded<R: Injectable> {
     request: R,
-    handler: Handler<R, R::Response>,
+    handler: BrokerHandler<R>,
 }
 
-pub(in crate::api) fn decode<R, D, F>(
+pub(in crate::api) fn decode<R>(
     body: &Bytes,
     version: i16,
-    handler: impl FnOnce(D, Arc<R>) -> F + Send + Sync + 'static,
+    handler: BrokerHandler<R>,
 ) -> Option<Box<dyn AnyRequest>>
 where
     R: Decodable + Injectable<Response: Response>,
-    D: From<RequestContext>,
-    F: Future<Output = Result<Reply<R::Response>, Refusal>> + Send + 'static,
 {
-    Some(Box::new(Decoded::<R> {
-        request: request::decode(body, version).ok()?,
-        handler: Box::new(|ctx, request| Box::pin(handler(ctx.into(), request))),
-    }))
+    let request = request::decode(body, version).ok()?;
+    Some(Box::new(Decoded { request, handler }))
 }
 
 impl<R: Injectable<Response: Response>> AnyRequest for Decoded<R> {
@@ -115,7 +109,7 @@ impl<R: Injectable<Response: Response>> AnyRequest for Decoded<R> {
             },
         };
         let (request, version) = (Arc::new(request), ctx.version);
-        let handling = (self.handler)(ctx, request.clone());
+        let handling = (self.handler.execute)(ctx, request.clone());
         Box::pin(handling.map(move |handled| match handled {
             Err(refusal) => Reply::Now(erase(request.refuse(version, &refusal), amend)),
             Ok(Reply::Now(response)) => Reply::Now(erase(response, amend)),

@@ -1,0 +1,45 @@
+//! The handlers of the requests that running clients send all the time.
+//!
+//! An async function is compiled by the crate that awaits it. So these handlers are optimized with
+//! this crate, while the table of APIs compiles all others in a fraction of the time.
+
+use kafka_protocol::messages::{
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, ConsumerGroupHeartbeatRequest,
+    EndTxnRequest, FetchRequest, HeartbeatRequest, MetadataRequest, ProduceRequest,
+    ShareGroupHeartbeatRequest,
+};
+
+use super::definition::{BrokerHandler, broker_handler};
+use super::{cluster, data, groups, transactions};
+use crate::coordinator::share_state::WriteState;
+use crate::protocol::newer::list_offsets::ListOffsetsRequest;
+use crate::protocol::newer::offsets::{OffsetCommitRequest, TxnOffsetCommitRequest};
+use crate::protocol::newer::share_acknowledge::ShareAcknowledgeRequest;
+use crate::protocol::newer::share_fetch::ShareFetchRequest;
+use crate::protocol::newer::share_state::WriteShareGroupStateRequest;
+use crate::protocol::newer::txn_markers::WriteTxnMarkersRequest;
+
+macro_rules! compiled {
+    ($($name:ident: $request:ty => $handler:path;)+) => {$(
+        pub(super) const $name: BrokerHandler<$request> = broker_handler!($request, $handler);
+    )+};
+}
+
+compiled! {
+    PRODUCE: ProduceRequest => data::produce::produce;
+    FETCH: FetchRequest => data::fetch::fetch;
+    LIST_OFFSETS: ListOffsetsRequest => data::list_offsets::list_offsets;
+    METADATA: MetadataRequest => cluster::metadata::metadata;
+    OFFSET_COMMIT: OffsetCommitRequest => groups::offsets::commit;
+    HEARTBEAT: HeartbeatRequest => groups::classic::heartbeat;
+    ADD_PARTITIONS_TO_TXN: AddPartitionsToTxnRequest => transactions::lifecycle::add_partitions;
+    ADD_OFFSETS_TO_TXN: AddOffsetsToTxnRequest => transactions::lifecycle::add_offsets;
+    END_TXN: EndTxnRequest => transactions::lifecycle::end;
+    WRITE_TXN_MARKERS: WriteTxnMarkersRequest => transactions::lifecycle::write_markers;
+    TXN_OFFSET_COMMIT: TxnOffsetCommitRequest => transactions::offsets::commit;
+    CONSUMER_GROUP_HEARTBEAT: ConsumerGroupHeartbeatRequest => groups::consumer::heartbeat;
+    SHARE_GROUP_HEARTBEAT: ShareGroupHeartbeatRequest => groups::share::heartbeat;
+    SHARE_FETCH: ShareFetchRequest => data::share::fetch::share_fetch;
+    SHARE_ACKNOWLEDGE: ShareAcknowledgeRequest => data::share::acknowledge::share_acknowledge;
+    WRITE_SHARE_GROUP_STATE: WriteShareGroupStateRequest => groups::share_state::serve::<WriteState>;
+}
