@@ -21,6 +21,7 @@ mod os;
 mod protocol;
 mod quorum;
 mod replica;
+mod router;
 mod security;
 mod server;
 mod share;

@@ -116,6 +116,19 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "router",
+        &[
+            "base",
+            "os",
+            "protocol",
+            "security",
+            "metadata",
+            "coordinator",
+            "net",
+            "api",
+        ],
+    ),
+    (
         "http",
         &[
             "base",
@@ -155,6 +168,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "share",
             "net",
             "api",
+            "router",
             "http",
             "declared",
         ],
@@ -177,6 +191,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "replica",
             "coordinator",
             "api",
+            "router",
             "http",
             "server",
         ],

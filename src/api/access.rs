@@ -30,12 +30,12 @@ const NOT_LOADED_MESSAGE: &str =
 impl NodeContext {
     /// Whether the client may execute an operation. Without an authorizer it may execute all. A
     /// denial is logged.
-    pub(super) fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
+    pub(crate) fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.decide_and_log(operation, resource).is_ok()
     }
 
     /// Like [`Self::may`], without a log line.
-    pub(super) fn may_quietly(&self, operation: Operation, resource: Resource<'_>) -> bool {
+    pub(crate) fn may_quietly(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.node.authorizer.as_deref().is_none_or(|authorizer| {
             let action = action(&self.session, operation, resource);
             authorizer.decide(self.loaded_acls(), action).is_ok()
@@ -43,7 +43,7 @@ impl NodeContext {
     }
 
     /// Whether another voter is served although this controller has not loaded all ACLs.
-    pub(super) fn admits_voter_early(&self) -> bool {
+    pub(crate) fn admits_voter_early(&self) -> bool {
         self.node.authorizer.as_deref().is_some_and(|authorizer| {
             let action = action(&self.session, Operation::ClusterAction, Resource::Cluster);
             authorizer.admits_voters_early
@@ -52,12 +52,12 @@ impl NodeContext {
     }
 
     /// Whether a list that the client requests may contain a resource.
-    pub(super) fn visible(&self, resource: Resource<'_>) -> bool {
+    pub(crate) fn visible(&self, resource: Resource<'_>) -> bool {
         self.may_quietly(Operation::Describe, resource)
     }
 
     /// Selects the topics that the client of a broker may see, also after this request.
-    pub(super) fn visible_topics(&self) -> TopicFilter {
+    pub(crate) fn visible_topics(&self) -> TopicFilter {
         let Some(authorizer) = self.node.authorizer.clone() else {
             return TopicFilter::default();
         };
@@ -69,7 +69,7 @@ impl NodeContext {
     }
 
     /// Returns the authorization error of a resource if the client may not execute an operation.
-    pub(super) fn authorize(
+    pub(crate) fn authorize(
         &self,
         operation: Operation,
         resource: Resource<'_>,
@@ -83,7 +83,7 @@ impl NodeContext {
 
     /// Refuses the whole request if the client may not execute an operation on the cluster
     /// (AuthHelper.authorizeClusterOperation). Kafka's message also lists the request's fields.
-    pub(super) fn authorize_on_cluster(&self, operation: Operation) -> Result<(), Refusal> {
+    pub(crate) fn authorize_on_cluster(&self, operation: Operation) -> Result<(), Refusal> {
         let authorized = self.authorize(operation, Resource::Cluster);
         authorized.map_err(|code| {
             if code == NOT_LOADED {
@@ -96,13 +96,13 @@ impl NodeContext {
 
     /// Whether the client may execute an operation on the cluster, and so on all topics. Refuses the
     /// whole request if that cannot be decided yet.
-    pub(super) fn may_on_all_topics(&self, operation: Operation) -> Result<bool, Refusal> {
+    pub(crate) fn may_on_all_topics(&self, operation: Operation) -> Result<bool, Refusal> {
         self.require_acls(operation)?;
         Ok(self.may_quietly(operation, Resource::Cluster))
     }
 
     /// Refuses the whole request of anyone but a super user until the ACLs are loaded.
-    pub(super) fn require_acls(&self, operation: Operation) -> Result<(), Refusal> {
+    pub(crate) fn require_acls(&self, operation: Operation) -> Result<(), Refusal> {
         match self.loaded_acls() {
             Some(_) => Ok(()),
             None => self.authorize_on_cluster(operation),
@@ -110,7 +110,7 @@ impl NodeContext {
     }
 
     /// Separates the groups on which the client may execute an operation from all others.
-    pub(super) fn authorize_groups(
+    pub(crate) fn authorize_groups(
         &self,
         operation: Operation,
         groups: &[GroupId],
@@ -126,14 +126,14 @@ impl NodeContext {
     }
 
     /// The operations that the client may execute on a resource, as a bit field.
-    pub(super) fn authorized_operations(&self, resource: Resource<'_>) -> i32 {
+    pub(crate) fn authorized_operations(&self, resource: Resource<'_>) -> i32 {
         let operations = resource.operations().iter();
         let allowed = operations.filter(|operation| self.may_quietly(**operation, resource));
         allowed.fold(0, |bits, operation| bits | operation.bit())
     }
 
     /// Like [`Self::authorized_operations`], if the client requested them.
-    pub(super) fn operations_if(&self, requested: bool, resource: Resource<'_>) -> i32 {
+    pub(crate) fn operations_if(&self, requested: bool, resource: Resource<'_>) -> i32 {
         match requested {
             true => self.authorized_operations(resource),
             false => OPERATIONS_OMITTED,
@@ -142,7 +142,7 @@ impl NodeContext {
 
     /// The operations that the client may execute on the cluster, if it requested them. They are
     /// themselves visible only to clients that may describe the cluster.
-    pub(super) fn cluster_operations_if(&self, requested: bool) -> i32 {
+    pub(crate) fn cluster_operations_if(&self, requested: bool) -> i32 {
         match requested && !self.may(Operation::Describe, Resource::Cluster) {
             true => 0,
             false => self.operations_if(requested, Resource::Cluster),

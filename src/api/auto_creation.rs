@@ -30,7 +30,7 @@ const TIMEOUT: Duration = Duration::from_millis(TIMEOUT_MS as u64);
 
 /// Creates missing topics and waits until this broker knows them. Errors are only logged, since the
 /// client retries.
-pub(super) async fn create_topics(ctx: &RequestContext, names: &[&str]) {
+pub(crate) async fn create_topics(ctx: &RequestContext, names: &[&str]) {
     // Waiting for an election would delay the later requests of the connection.
     if names.is_empty() || !ctx.broker.controller.has_controller() {
         return;

@@ -133,7 +133,7 @@ pub(crate) struct NodeContext {
     /// The cluster metadata when the request began. Using no newer one keeps a response consistent.
     pub(crate) metadata: WorkerRef<PublishedImage>,
     /// `None` if the client has no quota.
-    pub(super) throttle: Option<Arc<ClientThrottle>>,
+    pub(crate) throttle: Option<Arc<ClientThrottle>>,
 }
 
 /// The context of a request to a broker.
@@ -159,7 +159,7 @@ impl From<RequestContext> for NodeContext {
 
 impl NodeContext {
     /// Whether the listener requires a login with SASL, which the client has not completed.
-    pub(super) fn awaits_login(&self) -> bool {
+    pub(crate) fn awaits_login(&self) -> bool {
         let endpoints = &self.node.options.startup_config().endpoints;
         let protocol = endpoints.protocol(&self.session.listener);
         self.session.principal == Principal::ANONYMOUS
@@ -171,7 +171,7 @@ impl NodeContext {
     }
 
     /// The client of this request, for the log of administrative changes.
-    pub(super) fn requester(&self) -> Requester {
+    pub(crate) fn requester(&self) -> Requester {
         Requester::new(&self.session, self.client_id.as_deref(), self.api_name)
     }
 
@@ -238,7 +238,7 @@ impl NodeContext {
 
     /// The host at which the client can reach a listener of a node. If this node advertises no
     /// host, the host depends on where the client comes from.
-    pub(super) fn client_visible_host(&self, node: NodeId, listener: &str, host: &str) -> String {
+    pub(crate) fn client_visible_host(&self, node: NodeId, listener: &str, host: &str) -> String {
         let mut without_host = self.node.listeners_without_host.iter();
         match node == self.node.node_id && without_host.any(|name| name == listener) {
             true => reachability::host_for(&self.session),
@@ -248,7 +248,7 @@ impl NodeContext {
 
     /// Refuses the name of a broker resource that is not the id of this broker. `kind` and
     /// `expected` are the kind of id and the expected one, in Kafka's words for the API.
-    pub(super) fn check_own_id(
+    pub(crate) fn check_own_id(
         &self,
         name: &str,
         kind: &str,
@@ -265,7 +265,7 @@ impl NodeContext {
 
 impl RequestContext {
     /// The replica of a partition that this node hosts.
-    pub(super) fn hosted_partition(
+    pub(crate) fn hosted_partition(
         &self,
         topic: &str,
         index: i32,
@@ -281,7 +281,7 @@ impl RequestContext {
     }
 
     /// The client, as DescribeGroups and ConsumerGroupDescribe show it.
-    pub(super) fn client(&self) -> Client {
+    pub(crate) fn client(&self) -> Client {
         let id = self.client_id.as_ref();
         Client {
             id: id.map_or_else(|| Arc::from(""), to_arc_str),
@@ -290,7 +290,7 @@ impl RequestContext {
     }
 
     /// Sends one request for each coordinator partition; the replies are in the order of `groups`.
-    pub(super) async fn send_to_groups<A, T>(
+    pub(crate) async fn send_to_groups<A, T>(
         &self,
         groups: &[GroupId],
         request: impl Fn(Vec<Arc<str>>) -> A,
@@ -325,7 +325,7 @@ impl RequestContext {
 }
 
 /// Waits until `metadata` contains the committed records before `end_offset`.
-pub(super) async fn wait_until_applied(
+pub(crate) async fn wait_until_applied(
     metadata: &watch::Receiver<PublishedImage>,
     end_offset: i64,
 ) {

@@ -28,7 +28,7 @@ pub(crate) struct ControllerServices {
 }
 
 /// How a request has reached the controller.
-pub(super) enum RequestOrigin {
+pub(crate) enum RequestOrigin {
     Connection,
     /// This node has sent the request to itself.
     ThisNode,
@@ -39,10 +39,10 @@ pub(super) enum RequestOrigin {
 }
 
 /// The context of a request to a controller.
-pub(super) struct ControllerContext {
-    pub(super) controller: Arc<ControllerServices>,
-    pub(super) origin: RequestOrigin,
-    pub(super) common: NodeContext,
+pub(crate) struct ControllerContext {
+    pub(crate) controller: Arc<ControllerServices>,
+    pub(crate) origin: RequestOrigin,
+    pub(crate) common: NodeContext,
 }
 
 impl Deref for ControllerContext {
@@ -61,7 +61,7 @@ impl From<ControllerContext> for NodeContext {
 
 impl ControllerContext {
     /// Refuses the request unless its sender may act as a node of the cluster.
-    pub(super) fn authorize_node(&self) -> Result<(), Refusal> {
+    pub(crate) fn authorize_node(&self) -> Result<(), Refusal> {
         match self.origin {
             RequestOrigin::ThisNode => Ok(()),
             RequestOrigin::Connection | RequestOrigin::Forwarded { .. } => {
@@ -72,7 +72,7 @@ impl ControllerContext {
 
     /// Executes the request of a client, and logs its changes. A client of this node can read them
     /// afterwards.
-    pub(super) async fn send_to_controller<T, A>(&self, request: A) -> Result<T, Refusal>
+    pub(crate) async fn send_to_controller<T, A>(&self, request: A) -> Result<T, Refusal>
     where
         A: Request<Controller, Response = Result<T, Refusal>>,
     {
@@ -96,7 +96,7 @@ impl ControllerContext {
     }
 
     /// The refusal of a controller that is not active, which a forwarding broker gets as well.
-    pub(super) fn not_controller(&self) -> Refusal {
+    pub(crate) fn not_controller(&self) -> Refusal {
         if let RequestOrigin::Forwarded { was_inactive } = &self.origin {
             was_inactive.store(true, Ordering::Relaxed);
         }
@@ -109,7 +109,7 @@ impl ControllerContext {
 }
 
 /// Refuses a request with a timeout of 0 or less: to Kafka's controller it has expired already.
-pub(super) fn check_timeout(timeout_ms: i32) -> Result<(), Refusal> {
+pub(crate) fn check_timeout(timeout_ms: i32) -> Result<(), Refusal> {
     if timeout_ms > 0 {
         return Ok(());
     }

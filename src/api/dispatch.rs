@@ -30,7 +30,7 @@ use crate::security::session::Session;
 
 const LOGGER: &str = REQUEST_LOG_TARGET;
 
-pub(super) fn call_broker(
+pub(crate) fn call_broker(
     apis: &[Api],
     handles: &BrokerHandles,
     session: &Arc<Session>,
@@ -42,7 +42,7 @@ pub(super) fn call_broker(
 }
 
 /// Like [`call_broker`], with injected faults and a journal for the requests of clients.
-pub(super) fn call_controlled_broker(
+pub(crate) fn call_controlled_broker(
     apis: &[Api],
     handles: &BrokerHandles,
     interceptor: &dyn Interceptor,
@@ -90,7 +90,7 @@ fn enter_broker<'a>(
 
 /// Executes leading Produce or Fetch requests of the simple form, and returns the bytes of their
 /// frames.
-pub(super) fn call_broker_immediately(
+pub(crate) fn call_broker_immediately(
     apis: &[Api],
     handles: &BrokerHandles,
     session: &Arc<Session>,
@@ -156,7 +156,7 @@ fn immediate_context(
     Some(RequestContext { broker, common })
 }
 
-pub(super) fn call_controller(
+pub(crate) fn call_controller(
     apis: &[Api],
     controller: &Arc<ControllerServices>,
     session: &Arc<Session>,

@@ -22,7 +22,7 @@ use crate::security::session::Session;
 const LOGGER: &str = "barnabas::api::envelope";
 
 /// Executes the request in an Envelope with its handler in `apis`.
-pub(super) async fn open(
+pub(crate) async fn open(
     apis: &[Api],
     ctx: &ControllerContext,
     envelope: &EnvelopeRequest,

@@ -6,7 +6,7 @@ use crate::protocol::error::ErrorCode;
 use crate::replica::fault::{DirMoveFault, PartitionFault};
 
 /// The error code for a failed operation on a partition.
-pub(super) fn partition_error(fault: PartitionFault) -> ErrorCode {
+pub(crate) fn partition_error(fault: PartitionFault) -> ErrorCode {
     match fault {
         // A replica may be on its way to this node, or away from it. This error makes clients
         // refresh their metadata.
@@ -37,7 +37,7 @@ fn unreadable_log(fault: &Fault) -> ErrorCode {
 }
 
 /// The error code for a replica that is not moved to another log directory.
-pub(super) fn dir_move_error(fault: DirMoveFault) -> ErrorCode {
+pub(crate) fn dir_move_error(fault: DirMoveFault) -> ErrorCode {
     match fault {
         DirMoveFault::NameTooLong => ErrorCode::InvalidTopicException,
         DirMoveFault::UnknownDir => ErrorCode::LogDirNotFound,

@@ -33,7 +33,7 @@ const FORWARDING_TIMEOUT: Duration = Duration::from_secs(60);
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The handler of requests to which a broker adds nothing.
-pub(super) async fn forward<R: Request>(
+pub(crate) async fn forward<R: Request>(
     ctx: RequestContext,
     request: Arc<R>,
 ) -> Result<Reply<R::Response>, Refusal> {
@@ -41,7 +41,7 @@ pub(super) async fn forward<R: Request>(
 }
 
 /// A request with a time limit of its own.
-pub(super) trait TimedRequest: Request {
+pub(crate) trait TimedRequest: Request {
     fn timeout_ms(&self) -> i32;
 }
 
@@ -63,7 +63,7 @@ timed_requests!(
 
 /// The same for changes of topics. Kafka ignores their time limit while it has no controller, and
 /// executes them long after the client has reported a timeout.
-pub(super) async fn forward_timed<R: TimedRequest>(
+pub(crate) async fn forward_timed<R: TimedRequest>(
     ctx: RequestContext,
     request: Arc<R>,
 ) -> Result<Reply<R::Response>, Refusal> {
@@ -78,7 +78,7 @@ pub(super) async fn forward_timed<R: TimedRequest>(
 impl RequestContext {
     /// Lets the controller execute a request for the client. With controllers of Barnabas, this
     /// broker has applied the changes when the response is returned.
-    pub(super) async fn forward<R: Request>(
+    pub(crate) async fn forward<R: Request>(
         &self,
         request: &R,
         version: i16,
@@ -90,7 +90,7 @@ impl RequestContext {
 
 impl NodeContext {
     /// The same on any channel to the active controller.
-    pub(super) async fn forward_on<R: Request>(
+    pub(crate) async fn forward_on<R: Request>(
         &self,
         channel: &ControllerChannel,
         request: &R,

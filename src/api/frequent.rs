@@ -21,7 +21,7 @@ use crate::protocol::newer::txn_markers::WriteTxnMarkersRequest;
 
 macro_rules! compiled {
     ($($name:ident: $request:ty => $handler:path;)+) => {$(
-        pub(super) const $name: BrokerHandler<$request> = broker_handler!($request, $handler);
+        pub(crate) const $name: BrokerHandler<$request> = broker_handler!($request, $handler);
     )+};
 }
 

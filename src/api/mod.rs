@@ -1,10 +1,9 @@
-//! The Kafka APIs that brokers and controllers serve, with their versions, listeners and handlers.
+//! The handlers of the Kafka APIs on brokers and controllers, and the path of a request to them.
 //!
 //! From a frame to its handler:
 //! - `service`: takes requests from listeners and from the node itself.
 //! - `dispatch`: reads the header of a request and calls its handler.
-//! - `table`: all APIs with their versions and handlers.
-//! - `definition`: one row of that table.
+//! - `definition`: one row of the table of APIs, which `router` has.
 //! - `frequent`: the handlers that are optimized.
 //!
 //! The handlers, by subject:
@@ -31,53 +30,40 @@
 //! - `state`: what the broker keeps between requests.
 //! - `access`: what clients may do.
 //! - `throttle`: holds up clients that exceed their quotas.
-//! - `faults`: injected faults and the journal of requests, only under `barnabas dev`.
 //! - `auto_creation`: creates missing topics.
 //! - `refusals`: error responses that several APIs create in the same way.
 //! - `errors`: Kafka's error codes for the faults of logs and partitions.
 //! - `text`: names and error messages in responses.
 
 mod access;
-mod admin;
+pub(crate) mod admin;
 pub(crate) mod auto_creation;
-mod cluster;
+pub(crate) mod cluster;
 pub(crate) mod context;
 pub(crate) mod controller;
-mod data;
-mod definition;
+pub(crate) mod data;
+pub(crate) mod definition;
 mod dispatch;
-mod envelope;
+pub(crate) mod envelope;
 pub(crate) mod errors;
-pub(crate) mod faults;
-mod forward;
-mod frequent;
-mod groups;
-mod interceptor;
+pub(crate) mod forward;
+pub(crate) mod frequent;
+pub(crate) mod groups;
 mod local_client;
 mod refusals;
-mod response_errors;
-mod security;
-mod serve;
+pub(crate) mod response_errors;
+pub(crate) mod security;
+pub(crate) mod serve;
 mod service;
 pub(crate) mod state;
 pub(crate) mod stats;
 mod summary;
-mod table;
-mod telemetry;
+pub(crate) mod telemetry;
 pub(crate) mod text;
-mod throttle;
-mod transactions;
-mod versions;
+pub(crate) mod throttle;
+pub(crate) mod transactions;
+pub(crate) mod versions;
 mod workers;
 
-#[cfg(test)]
-mod access_cases_test;
-#[cfg(test)]
-mod access_test;
-#[cfg(test)]
-mod faults_test;
-
-pub(crate) use self::interceptor::{new_interceptor, new_request_controls};
 pub(crate) use self::local_client::LocalClient;
 pub(crate) use self::service::{ApiDispatcher, LocalDispatcher};
-pub(crate) use self::table::APIS;

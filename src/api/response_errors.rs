@@ -25,7 +25,7 @@ use crate::protocol::simple_fetch::SimpleFetchResponse;
 use crate::protocol::voter::VoterMessageResponse;
 
 /// A response with error codes.
-pub(super) trait ResponseErrors {
+pub(crate) trait ResponseErrors {
     /// Calls `visit` with each code other than NONE: of the response, its topics and its partitions.
     fn visit_errors(&self, visit: &mut dyn FnMut(i16));
 }

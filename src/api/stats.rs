@@ -55,7 +55,7 @@ pub(crate) struct RequestCounts {
 pub(crate) type ErrorCounts = BTreeMap<&'static str, u64>;
 
 /// Measures one request.
-pub(super) struct RequestMeter {
+pub(crate) struct RequestMeter {
     shard: Shard,
     client: Option<Arc<ClientTraffic>>,
     api_name: &'static str,
@@ -77,7 +77,7 @@ impl RequestStats {
     }
 
     /// Starts to measure a request. The first request of a session names its client.
-    pub(super) fn begin(
+    pub(crate) fn begin(
         &self,
         api_name: &'static str,
         session: &Session,
@@ -124,19 +124,19 @@ impl RequestKind {
 
 impl RequestMeter {
     /// Records that the request has to wait, for example for records or for replicas.
-    pub(super) fn waits(&mut self) {
+    pub(crate) fn waits(&mut self) {
         self.first_wait.get_or_insert_with(clock::stopwatch_nanos);
     }
 
     /// Counts an error code of the response.
-    pub(super) fn error(&mut self, code: i16) {
+    pub(crate) fn error(&mut self, code: i16) {
         // Controllers of later Kafka releases may return codes that this release lacks.
         let code = ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError);
         self.count_error(code.name());
     }
 
     /// Counts a request that closes its connection instead of a response.
-    pub(super) fn closes_connection(&mut self) {
+    pub(crate) fn closes_connection(&mut self) {
         self.count_error("CONNECTION_CLOSED");
     }
 
@@ -144,7 +144,7 @@ impl RequestMeter {
         *self.errors.get_or_insert_default().entry(name).or_default() += 1;
     }
 
-    pub(super) fn end(&self, summary: &RequestSummary) {
+    pub(crate) fn end(&self, summary: &RequestSummary) {
         let known_end = self.work_ended.filter(|_| self.first_wait.is_none());
         let now = known_end.unwrap_or_else(clock::stopwatch_nanos);
         let (bytes_in, bytes_out) = (summary.bytes_in as u64, summary.bytes_out as u64);

@@ -12,29 +12,29 @@ use crate::config::{ConfigError, ErrorKind};
 use crate::protocol::error::{ErrorCode, Refusal};
 
 /// Copies a string out of a request, so that the request's buffer can be freed.
-pub(super) fn to_arc_str(text: &StrBytes) -> Arc<str> {
+pub(crate) fn to_arc_str(text: &StrBytes) -> Arc<str> {
     Arc::from(text.as_str())
 }
 
-pub(super) fn to_str_bytes(text: &str) -> StrBytes {
+pub(crate) fn to_str_bytes(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-pub(super) fn topic_name(name: &str) -> TopicName {
+pub(crate) fn topic_name(name: &str) -> TopicName {
     TopicName(to_str_bytes(name))
 }
 
 /// The error message of a refusal; without one, Kafka's default message for the error code.
-pub(super) fn error_message(refusal: &Refusal) -> Option<StrBytes> {
+pub(crate) fn error_message(refusal: &Refusal) -> Option<StrBytes> {
     Some(to_str_bytes(refusal.message_or_default()))
 }
 
 /// The error message of a refusal; `None` if it has only an error code (Kafka's ApiError).
-pub(super) fn specific_error_message(refusal: &Refusal) -> Option<StrBytes> {
+pub(crate) fn specific_error_message(refusal: &Refusal) -> Option<StrBytes> {
     refusal.message.as_deref().map(to_str_bytes)
 }
 
-pub(super) fn invalid_request(message: impl Into<Cow<'static, str>>) -> Refusal {
+pub(crate) fn invalid_request(message: impl Into<Cow<'static, str>>) -> Refusal {
     Refusal::new(ErrorCode::InvalidRequest, message)
 }
 

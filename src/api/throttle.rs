@@ -61,7 +61,7 @@ use crate::security::session::Session;
 const LOGGER: &str = "barnabas::api::throttle";
 
 /// A response that may tell the client its throttle time.
-pub(super) trait ThrottledResponse {
+pub(crate) trait ThrottledResponse {
     /// The field for the throttle time in milliseconds, if the response has one.
     fn throttle_time_ms(&mut self) -> Option<&mut i32>;
 }
@@ -145,7 +145,7 @@ impl ThrottledResponse for SimpleFetchResponse {
 }
 
 /// Applies the quotas of a client to one of its requests. The longest of their delays applies.
-pub(super) struct ClientThrottle {
+pub(crate) struct ClientThrottle {
     quotas: ClientQuotas,
     session: Arc<Session>,
     progress: Mutex<Progress>,
@@ -164,7 +164,7 @@ struct Progress {
 }
 
 impl ClientThrottle {
-    pub(super) fn new(quotas: ClientQuotas, session: Arc<Session>) -> Self {
+    pub(crate) fn new(quotas: ClientQuotas, session: Arc<Session>) -> Self {
         Self {
             quotas,
             session,
@@ -173,16 +173,16 @@ impl ClientThrottle {
     }
 
     /// Whether the time of the request must be measured.
-    pub(super) fn is_timed(&self) -> bool {
+    pub(crate) fn is_timed(&self) -> bool {
         self.quotas.limits_request_time()
     }
 
     /// Exempts the request from all quotas but that of produced bytes.
-    pub(super) fn exempt(&self) {
+    pub(crate) fn exempt(&self) {
         self.progress.lock().is_exempt = true;
     }
 
-    pub(super) fn mutation_quota(&self, is_strict: bool) -> MutationQuota {
+    pub(crate) fn mutation_quota(&self, is_strict: bool) -> MutationQuota {
         match self.progress.lock().is_exempt {
             true => MutationQuota::default(),
             false => self.quotas.mutation_quota(is_strict),
@@ -191,7 +191,7 @@ impl ClientThrottle {
 
     /// The most bytes of records that a Fetch response may have.
     #[expect(clippy::cast_possible_truncation, reason = "the cast saturates")]
-    pub(super) fn fetch_bytes_max(&self) -> i32 {
+    pub(crate) fn fetch_bytes_max(&self) -> i32 {
         match self.progress.lock().is_exempt {
             true => i32::MAX,
             false => self.quotas.fetch_bytes_max() as i32,
@@ -199,7 +199,7 @@ impl ClientThrottle {
     }
 
     /// Returns the throttle time if a Fetch response must be sent without its records.
-    pub(super) fn hold_back_records(&self, bytes: usize) -> Option<i32> {
+    pub(crate) fn hold_back_records(&self, bytes: usize) -> Option<i32> {
         let mut progress = self.progress.lock();
         if progress.is_exempt {
             return None;
@@ -213,7 +213,7 @@ impl ClientThrottle {
 
     /// Counts a request whose handler has returned. Its response may still wait, and later requests
     /// of the connection must not be executed meanwhile if its bytes have exceeded the quota.
-    pub(super) fn request_executed(&self, summary: &RequestSummary) {
+    pub(crate) fn request_executed(&self, summary: &RequestSummary) {
         let mut progress = self.progress.lock();
         self.count_time(&mut progress, summary);
         if summary.api_key == ProduceRequest::KEY {
@@ -224,7 +224,7 @@ impl ClientThrottle {
 
     /// Sets the throttle time of a response, and pauses the connection. The handler or the
     /// controller may have set a throttle time already. Returns that time in milliseconds.
-    pub(super) fn response_ready(&self, summary: &RequestSummary, field: Option<&mut i32>) -> u32 {
+    pub(crate) fn response_ready(&self, summary: &RequestSummary, field: Option<&mut i32>) -> u32 {
         let mut progress = self.progress.lock();
         if progress.is_fetch_admitted {
             return 0;
@@ -250,7 +250,7 @@ impl ClientThrottle {
     }
 
     /// Counts what the response has cost.
-    pub(super) fn request_ended(&self, summary: &RequestSummary) {
+    pub(crate) fn request_ended(&self, summary: &RequestSummary) {
         let mut progress = self.progress.lock();
         self.count_time(&mut progress, summary);
         if progress.is_fetch_admitted {
@@ -274,6 +274,6 @@ impl ClientThrottle {
 }
 
 /// Rounds a delay up, so that a client that has waited for it is within its quota.
-pub(super) fn throttle_time_ms(delay: Duration) -> i32 {
+pub(crate) fn throttle_time_ms(delay: Duration) -> i32 {
     i32::try_from(delay.as_nanos().div_ceil(1_000_000)).unwrap_or(i32::MAX)
 }

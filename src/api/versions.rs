@@ -46,7 +46,7 @@ impl Refuse for ApiVersionsRequest {
 }
 
 /// Returns the APIs and features that this broker supports.
-pub(super) fn api_versions(
+pub(crate) fn api_versions(
     apis: &[Api],
     ctx: &NodeContext,
     request: &ApiVersionsRequest,
@@ -119,7 +119,7 @@ fn check_receiver(ctx: &NodeContext, request: &ApiVersionsRequest) -> Result<(),
 }
 
 /// The response, in version 0, to an ApiVersions request of an unsupported version.
-pub(super) fn unsupported_version_response(api_versions: &Api) -> ApiVersionsResponse {
+pub(crate) fn unsupported_version_response(api_versions: &Api) -> ApiVersionsResponse {
     let response = kafka_protocol::messages::ApiVersionsResponse::default()
         .with_error_code(ErrorCode::UnsupportedVersion.code())
         .with_api_keys(vec![to_api_version(api_versions)]);

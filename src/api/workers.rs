@@ -15,9 +15,9 @@ pub(crate) struct BrokerHandles {
     metadata: Arc<MetadataCopies>,
 }
 
-pub(super) struct WorkerServices {
-    pub(super) broker: WorkerRef<Arc<BrokerServices>>,
-    pub(super) node: WorkerRef<Arc<NodeServices>>,
+pub(crate) struct WorkerServices {
+    pub(crate) broker: WorkerRef<Arc<BrokerServices>>,
+    pub(crate) node: WorkerRef<Arc<NodeServices>>,
 }
 
 impl BrokerHandles {
@@ -36,12 +36,12 @@ impl BrokerHandles {
         }
     }
 
-    pub(super) fn services(&self) -> &WorkerServices {
+    pub(crate) fn services(&self) -> &WorkerServices {
         self.services.own()
     }
 
     /// The newest metadata.
-    pub(super) fn metadata(&self) -> WorkerRef<PublishedImage> {
+    pub(crate) fn metadata(&self) -> WorkerRef<PublishedImage> {
         self.metadata.newest()
     }
 }

@@ -19,8 +19,6 @@ use super::data_dir::{self, DataDir, DataLocation};
 use super::node::{DevNode, NodeState, NotRunning};
 use super::options::CLIENT_LISTENER;
 use super::ports::Ports;
-use crate::api::faults::RequestControls;
-use crate::api::new_request_controls;
 use crate::api::state::advertised::{AdvertisedAddresses, HostAndPorts};
 use crate::base::logging::info;
 use crate::base::{NodeId, ProducerId};
@@ -32,6 +30,8 @@ use crate::log::record_ages;
 use crate::metadata::image::MetadataImage;
 use crate::os::tasks::Tasks;
 use crate::os::{clock, clock_jumps};
+use crate::router::faults::RequestControls;
+use crate::router::new_request_controls;
 use crate::server::node::DevParts;
 
 const LOGGER: &str = "barnabas::dev::cluster";

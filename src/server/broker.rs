@@ -17,7 +17,6 @@ use super::{
 };
 use crate::api::ApiDispatcher;
 use crate::api::context::BrokerServices;
-use crate::api::{APIS, new_interceptor};
 use crate::base::logging::error;
 use crate::client::ControllerRoute;
 use crate::coordinator::group_coordinator::GroupCoordinator;
@@ -26,6 +25,7 @@ use crate::metadata::image::MetadataImage;
 use crate::os::clock;
 use crate::os::tasks::{self, Tasks};
 use crate::replica::manager::ReplicaManager;
+use crate::router::{APIS, new_interceptor};
 
 const LOGGER: &str = "barnabas::server::broker";
 

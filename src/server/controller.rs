@@ -8,7 +8,6 @@ use super::fault::Fault;
 use super::listeners::BoundListeners;
 use super::parts::NodeParts;
 use super::{authorization, exit_watch, settings};
-use crate::api::APIS;
 use crate::api::controller::{ActiveController, ControllerServices};
 use crate::api::{ApiDispatcher, LocalDispatcher};
 use crate::base::NodeId;
@@ -27,6 +26,7 @@ use crate::metadata::image::MetadataImage;
 use crate::metadata::record::Record;
 use crate::os::tasks::Tasks;
 use crate::quorum::QuorumView;
+use crate::router::APIS;
 
 const LOGGER: &str = "barnabas::server::controller";
 

@@ -39,7 +39,7 @@ impl Refuse for DescribeConfigsRequest {
     }
 }
 
-pub(in crate::api) async fn describe(
+pub(crate) async fn describe(
     ctx: NodeContext,
     request: Arc<DescribeConfigsRequest>,
 ) -> Result<Reply<DescribeConfigsResponse>, Refusal> {
@@ -203,7 +203,7 @@ const ALL_RESOURCE_TYPES: [ResourceType; 5] = [
     ResourceType::Group,
 ];
 
-pub(in crate::api) async fn list_resources(
+pub(crate) async fn list_resources(
     ctx: NodeContext,
     request: Arc<ListConfigResourcesRequest>,
 ) -> Result<Reply<ListConfigResourcesResponse>, Refusal> {

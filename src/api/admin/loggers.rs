@@ -57,7 +57,7 @@ const MODULES_BY_LOGGER: &[(&str, &str)] = &[
 ];
 
 /// The log target of the message for each request.
-pub(in crate::api) const REQUEST_LOG_TARGET: &str = "barnabas::api::requests";
+pub(crate) const REQUEST_LOG_TARGET: &str = "barnabas::api::requests";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct NamedLevel {

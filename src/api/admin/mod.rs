@@ -9,11 +9,11 @@
 //! - `reassignments`: moves replicas between brokers.
 //! - `log_dirs`: describes log directories, and moves replicas between them.
 
-pub(super) mod config_changes;
-pub(super) mod configs;
-pub(super) mod elections;
-pub(super) mod log_dirs;
-pub(super) mod loggers;
-pub(super) mod reassignments;
-pub(super) mod records;
-pub(super) mod topics;
+pub(crate) mod config_changes;
+pub(crate) mod configs;
+pub(crate) mod elections;
+pub(crate) mod log_dirs;
+pub(crate) mod loggers;
+pub(crate) mod reassignments;
+pub(crate) mod records;
+pub(crate) mod topics;

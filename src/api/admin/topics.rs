@@ -84,7 +84,7 @@ impl Refuse for CreateTopicsRequest {
     }
 }
 
-pub(in crate::api) async fn create(
+pub(crate) async fn create(
     ctx: ControllerContext,
     request: Arc<CreateTopicsRequest>,
 ) -> Result<Reply<CreateTopicsResponse>, Refusal> {
@@ -225,7 +225,7 @@ impl Refuse for DeleteTopicsRequest {
     }
 }
 
-pub(in crate::api) async fn delete(
+pub(crate) async fn delete(
     ctx: ControllerContext,
     request: Arc<DeleteTopicsRequest>,
 ) -> Result<Reply<DeleteTopicsResponse>, Refusal> {
@@ -367,7 +367,7 @@ impl Refuse for CreatePartitionsRequest {
     }
 }
 
-pub(in crate::api) async fn create_partitions(
+pub(crate) async fn create_partitions(
     ctx: ControllerContext,
     request: Arc<CreatePartitionsRequest>,
 ) -> Result<Reply<CreatePartitionsResponse>, Refusal> {

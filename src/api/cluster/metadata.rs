@@ -86,7 +86,7 @@ impl Refuse for MetadataRequest {
 }
 
 /// Returns the brokers and the topics with their leaders. Creates missing topics if allowed.
-pub(in crate::api) async fn metadata(
+pub(crate) async fn metadata(
     ctx: RequestContext,
     request: Arc<MetadataRequest>,
 ) -> Result<Reply<MetadataResponse>, Refusal> {
@@ -314,7 +314,7 @@ impl Refuse for DescribeTopicPartitionsRequest {
 }
 
 /// Describes topics and their partitions, one page for each request.
-pub(in crate::api) async fn describe_topic_partitions(
+pub(crate) async fn describe_topic_partitions(
     ctx: RequestContext,
     request: Arc<DescribeTopicPartitionsRequest>,
 ) -> Result<Reply<DescribeTopicPartitionsResponse>, Refusal> {
@@ -439,7 +439,7 @@ fn cursor_at(name: &str, partition: i32) -> Cursor {
         .with_partition_index(partition)
 }
 
-pub(in crate::api) async fn describe_cluster(
+pub(crate) async fn describe_cluster(
     ctx: NodeContext,
     request: Arc<DescribeClusterRequest>,
 ) -> Result<Reply<DescribeClusterResponse>, Refusal> {

@@ -7,9 +7,9 @@
 //! - `replica_changes`: brokers report ISR changes and the directories of their replicas.
 //! - `metadata_log`: replicates the metadata log.
 
-pub(super) mod metadata;
-pub(super) mod metadata_log;
-pub(super) mod quorum;
-pub(super) mod registration;
-pub(super) mod replica_changes;
-pub(super) mod voters;
+pub(crate) mod metadata;
+pub(crate) mod metadata_log;
+pub(crate) mod quorum;
+pub(crate) mod registration;
+pub(crate) mod replica_changes;
+pub(crate) mod voters;

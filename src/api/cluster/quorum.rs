@@ -45,7 +45,7 @@ impl Refuse for DescribeQuorumRequest {
 
 /// Forwards the request. A single node without an advertised host reports the address that the
 /// client connected to, which only the broker knows.
-pub(in crate::api) async fn forward_describe_quorum(
+pub(crate) async fn forward_describe_quorum(
     ctx: RequestContext,
     request: Arc<DescribeQuorumRequest>,
 ) -> Result<Reply<DescribeQuorumResponse>, Refusal> {
@@ -61,7 +61,7 @@ pub(in crate::api) async fn forward_describe_quorum(
 }
 
 /// Describes the voters of the metadata quorum and their log end offsets.
-pub(in crate::api) async fn describe_quorum(
+pub(crate) async fn describe_quorum(
     ctx: ControllerContext,
     request: Arc<DescribeQuorumRequest>,
 ) -> Result<Reply<DescribeQuorumResponse>, Refusal> {
@@ -191,7 +191,7 @@ fn voter_node(ctx: &ControllerContext, quorum: &QuorumDescription, id: NodeId) -
 }
 
 /// Changes the finalized levels of features. If one change is invalid, none is applied.
-pub(in crate::api) async fn update_features(
+pub(crate) async fn update_features(
     ctx: ControllerContext,
     request: Arc<UpdateFeaturesRequest>,
 ) -> Result<Reply<UpdateFeaturesResponse>, Refusal> {
@@ -234,7 +234,7 @@ fn to_feature_update(version: i16, requested: &FeatureUpdateKey) -> FeatureUpdat
     }
 }
 
-pub(in crate::api) async fn unregister_broker(
+pub(crate) async fn unregister_broker(
     ctx: ControllerContext,
     request: Arc<UnregisterBrokerRequest>,
 ) -> Result<Reply<UnregisterBrokerResponse>, Refusal> {

@@ -17,7 +17,7 @@ use crate::base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, TopicId};
 use crate::controller::requests::{AlterPartition, AssignReplicas, NewIsr, PartitionState};
 use crate::protocol::error::{ErrorCode, Refusal};
 
-pub(in crate::api) async fn alter_partition(
+pub(crate) async fn alter_partition(
     ctx: ControllerContext,
     request: Arc<AlterPartitionRequest>,
 ) -> Result<Reply<AlterPartitionResponse>, Refusal> {
@@ -75,7 +75,7 @@ fn altered_partition(
     }
 }
 
-pub(in crate::api) async fn assign_to_dirs(
+pub(crate) async fn assign_to_dirs(
     ctx: ControllerContext,
     request: Arc<AssignReplicasToDirsRequest>,
 ) -> Result<Reply<AssignReplicasToDirsResponse>, Refusal> {

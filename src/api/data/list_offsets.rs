@@ -81,7 +81,7 @@ const NO_OFFSET: FoundOffset = FoundOffset {
 };
 
 /// Finds offsets by timestamp, such as the first and the last offset of a partition.
-pub(in crate::api) async fn list_offsets(
+pub(crate) async fn list_offsets(
     ctx: RequestContext,
     request: Arc<ListOffsetsRequest>,
 ) -> Result<Reply<ListOffsetsResponse>, Refusal> {
@@ -278,7 +278,7 @@ impl Refuse for OffsetForLeaderEpochRequest {
     }
 }
 
-pub(in crate::api) async fn offset_for_leader_epoch(
+pub(crate) async fn offset_for_leader_epoch(
     ctx: RequestContext,
     request: Arc<OffsetForLeaderEpochRequest>,
 ) -> Result<Reply<OffsetForLeaderEpochResponse>, Refusal> {

@@ -10,12 +10,12 @@
 //! - `list_offsets`: ListOffsets and OffsetForLeaderEpoch.
 //! - `traffic`: counts writes and reads for metrics.
 
-pub(super) mod fetch;
-pub(super) mod list_offsets;
-pub(super) mod produce;
+pub(crate) mod fetch;
+pub(crate) mod list_offsets;
+pub(crate) mod produce;
 mod produce_outcomes;
-pub(super) mod share;
-pub(super) mod simple_fetch;
-pub(super) mod simple_produce;
+pub(crate) mod share;
+pub(crate) mod simple_fetch;
+pub(crate) mod simple_produce;
 mod simple_requests;
 mod traffic;

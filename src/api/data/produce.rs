@@ -67,7 +67,7 @@ impl Refuse for ProduceRequest {
 }
 
 /// Appends records to partitions. The response is sent once they are as durable as `acks` demands.
-pub(in crate::api) async fn produce(
+pub(crate) async fn produce(
     ctx: RequestContext,
     request: Arc<ProduceRequest>,
 ) -> Result<Reply<ProduceResponseFrame>, Refusal> {

@@ -20,7 +20,7 @@ use crate::replica::partition::{FetchIsolation, LogOffsetSnapshot, Partition};
 use crate::security::acl::{Operation, Resource};
 
 /// Executes the request if it can be answered at once, and returns the bytes of its frame.
-pub(in crate::api) fn fetch_immediately(
+pub(crate) fn fetch_immediately(
     ctx: &RequestContext,
     request: &SimpleFetch<'_>,
     replies: Replies<'_>,

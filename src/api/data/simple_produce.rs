@@ -23,7 +23,7 @@ use crate::protocol::simple_produce::{PRODUCE_KEY, ProduceTarget, SimpleProduce}
 use crate::security::acl::{Operation, Resource};
 
 /// Executes some of the leading `requests`, and returns the bytes of their frames.
-pub(in crate::api) fn produce_immediately<'a>(
+pub(crate) fn produce_immediately<'a>(
     ctx: &RequestContext,
     target: &ProduceTarget<'_>,
     requests: impl Iterator<Item = SimpleProduce<'a>>,

@@ -64,7 +64,7 @@ impl Refuse for JoinGroupRequest {
 }
 
 /// Adds a member to a group. The response is sent once all members have joined.
-pub(in crate::api) async fn join(
+pub(crate) async fn join(
     ctx: RequestContext,
     request: Arc<JoinGroupRequest>,
 ) -> Result<Reply<JoinGroupResponse>, Refusal> {
@@ -140,7 +140,7 @@ fn join_response(version: i16, joined: &JoinResult) -> JoinGroupResponse {
 }
 
 /// Returns the assignment of a member, once the group's leader has sent the assignments of all.
-pub(in crate::api) async fn sync(
+pub(crate) async fn sync(
     ctx: RequestContext,
     request: Arc<SyncGroupRequest>,
 ) -> Result<Reply<SyncGroupResponse>, Refusal> {
@@ -181,7 +181,7 @@ fn sync_response(version: i16, synced: &SyncResult) -> SyncGroupResponse {
     response
 }
 
-pub(in crate::api) async fn heartbeat(
+pub(crate) async fn heartbeat(
     ctx: RequestContext,
     request: Arc<HeartbeatRequest>,
 ) -> Result<Reply<HeartbeatResponse>, Refusal> {
@@ -196,7 +196,7 @@ pub(in crate::api) async fn heartbeat(
     Ok(HeartbeatResponse::default().into())
 }
 
-pub(in crate::api) async fn leave(
+pub(crate) async fn leave(
     ctx: RequestContext,
     request: Arc<LeaveGroupRequest>,
 ) -> Result<Reply<LeaveGroupResponse>, Refusal> {
@@ -244,7 +244,7 @@ pub(in crate::api) async fn leave(
 // APIs for operators.
 
 /// Lists the groups that this broker coordinates.
-pub(in crate::api) async fn list(
+pub(crate) async fn list(
     ctx: RequestContext,
     request: Arc<ListGroupsRequest>,
 ) -> Result<Reply<ListGroupsResponse>, Refusal> {
@@ -285,7 +285,7 @@ impl Refuse for DescribeGroupsRequest {
 }
 
 /// Describes classic groups and their members.
-pub(in crate::api) async fn describe(
+pub(crate) async fn describe(
     ctx: RequestContext,
     request: Arc<DescribeGroupsRequest>,
 ) -> Result<Reply<DescribeGroupsResponse>, Refusal> {
@@ -360,7 +360,7 @@ impl Refuse for DeleteGroupsRequest {
 }
 
 /// Deletes groups without members, with their committed offsets or share states.
-pub(in crate::api) async fn delete(
+pub(crate) async fn delete(
     ctx: RequestContext,
     request: Arc<DeleteGroupsRequest>,
 ) -> Result<Reply<DeleteGroupsResponse>, Refusal> {

@@ -49,7 +49,7 @@ fn check_protocol_enabled(ctx: &RequestContext) -> Result<(), Refusal> {
 }
 
 /// Handles the heartbeat of a member, which also joins and leaves the group this way.
-pub(in crate::api) async fn heartbeat(
+pub(crate) async fn heartbeat(
     ctx: RequestContext,
     request: Arc<ConsumerGroupHeartbeatRequest>,
 ) -> Result<Reply<ConsumerGroupHeartbeatResponse>, Refusal> {
@@ -107,7 +107,7 @@ impl Refuse for ConsumerGroupDescribeRequest {
     }
 }
 
-pub(in crate::api) async fn describe(
+pub(crate) async fn describe(
     ctx: RequestContext,
     request: Arc<ConsumerGroupDescribeRequest>,
 ) -> Result<Reply<ConsumerGroupDescribeResponse>, Refusal> {

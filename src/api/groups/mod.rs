@@ -13,15 +13,15 @@
 //! - `offset_fetch`: fetches offsets.
 //! - `share_state`: the APIs of the share coordinator.
 
-pub(super) mod classic;
-pub(super) mod consumer;
+pub(crate) mod classic;
+pub(crate) mod consumer;
 mod described;
-pub(super) mod find_coordinator;
-pub(super) mod offset_fetch;
-pub(super) mod offsets;
-pub(super) mod share;
-pub(super) mod share_offsets;
-pub(super) mod share_state;
-pub(super) mod streams;
+pub(crate) mod find_coordinator;
+pub(crate) mod offset_fetch;
+pub(crate) mod offsets;
+pub(crate) mod share;
+pub(crate) mod share_offsets;
+pub(crate) mod share_state;
+pub(crate) mod streams;
 mod streams_level;
 mod streams_topics;

@@ -47,7 +47,7 @@ impl Refuse for OffsetCommitRequest {
 }
 
 /// Commits offsets of existing topics.
-pub(in crate::api) async fn commit(
+pub(crate) async fn commit(
     ctx: RequestContext,
     request: Arc<OffsetCommitRequest>,
 ) -> Result<Reply<OffsetCommitResponse>, Refusal> {
@@ -59,14 +59,14 @@ pub(in crate::api) async fn commit(
 
 /// How a request names its topics.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::api) enum TopicsBy {
+pub(crate) enum TopicsBy {
     Name,
     Id,
 }
 
 impl TopicsBy {
     /// For a request that has ids from version `first` on.
-    pub(in crate::api) fn id_from_version(first: i16, ctx: &RequestContext) -> Self {
+    pub(crate) fn id_from_version(first: i16, ctx: &RequestContext) -> Self {
         match ctx.version >= first {
             true => Self::Id,
             false => Self::Name,
@@ -96,7 +96,7 @@ impl TopicsBy {
 
 /// Returns the error code of each partition. `producer` yields the transaction of the offsets, if
 /// any, and runs only if there is something to commit.
-pub(in crate::api) async fn commit_offsets(
+pub(crate) async fn commit_offsets(
     ctx: &RequestContext,
     request: &OffsetCommitRequest,
     topics_by: TopicsBy,
@@ -217,7 +217,7 @@ fn commit_response(
 
 // OffsetDelete.
 
-pub(in crate::api) async fn delete(
+pub(crate) async fn delete(
     ctx: RequestContext,
     request: Arc<OffsetDeleteRequest>,
 ) -> Result<Reply<OffsetDeleteResponse>, Refusal> {

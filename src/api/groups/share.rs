@@ -39,7 +39,7 @@ pub(super) fn check_enabled(ctx: &RequestContext) -> Result<(), ErrorCode> {
 }
 
 /// Handles the heartbeat of a member, which also joins and leaves the group this way.
-pub(in crate::api) async fn heartbeat(
+pub(crate) async fn heartbeat(
     ctx: RequestContext,
     request: Arc<ShareGroupHeartbeatRequest>,
 ) -> Result<Reply<ShareGroupHeartbeatResponse>, Refusal> {
@@ -89,7 +89,7 @@ impl Refuse for ShareGroupDescribeRequest {
     }
 }
 
-pub(in crate::api) async fn describe(
+pub(crate) async fn describe(
     ctx: RequestContext,
     request: Arc<ShareGroupDescribeRequest>,
 ) -> Result<Reply<ShareGroupDescribeResponse>, Refusal> {

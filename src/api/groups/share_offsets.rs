@@ -61,7 +61,7 @@ fn refused_group(group: &RequestedGroup, refusal: &Refusal) -> DescribedGroup {
 }
 
 /// Returns start offsets and lags. Any broker can do that for named partitions.
-pub(in crate::api) async fn describe(
+pub(crate) async fn describe(
     ctx: RequestContext,
     request: Arc<DescribeShareGroupOffsetsRequest>,
 ) -> Result<Reply<DescribeShareGroupOffsetsResponse>, Refusal> {
@@ -196,7 +196,7 @@ fn check_group(ctx: &RequestContext, operation: Operation, id: &str) -> Result<(
 }
 
 /// Sets start offsets of a group without members. Delivery counts and acknowledgements are forgotten.
-pub(in crate::api) async fn alter(
+pub(crate) async fn alter(
     ctx: RequestContext,
     request: Arc<AlterShareGroupOffsetsRequest>,
 ) -> Result<Reply<AlterShareGroupOffsetsResponse>, Refusal> {
@@ -260,7 +260,7 @@ pub(in crate::api) async fn alter(
 }
 
 /// Deletes the states of topics in a group without members.
-pub(in crate::api) async fn delete(
+pub(crate) async fn delete(
     ctx: RequestContext,
     request: Arc<DeleteShareGroupOffsetsRequest>,
 ) -> Result<Reply<DeleteShareGroupOffsetsResponse>, Refusal> {

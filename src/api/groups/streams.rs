@@ -46,7 +46,7 @@ impl Refuse for StreamsGroupHeartbeatRequest {
 }
 
 /// Handles the heartbeat of a member, which also joins and leaves the group this way.
-pub(in crate::api) async fn heartbeat(
+pub(crate) async fn heartbeat(
     ctx: RequestContext,
     request: Arc<StreamsGroupHeartbeatRequest>,
 ) -> Result<Reply<StreamsGroupHeartbeatResponse>, Refusal> {
@@ -112,7 +112,7 @@ impl Refuse for StreamsGroupDescribeRequest {
     }
 }
 
-pub(in crate::api) async fn describe(
+pub(crate) async fn describe(
     ctx: RequestContext,
     request: Arc<StreamsGroupDescribeRequest>,
 ) -> Result<Reply<StreamsGroupDescribeResponse>, Refusal> {
@@ -186,7 +186,7 @@ impl Refuse for StreamsGroupTopologyDescriptionUpdateRequest {
 }
 
 /// Members send a description only if a heartbeat asks for one, which never happens here.
-pub(in crate::api) async fn update_description(
+pub(crate) async fn update_description(
     ctx: RequestContext,
     request: Arc<StreamsGroupTopologyDescriptionUpdateRequest>,
 ) -> Result<Reply<StreamsGroupTopologyDescriptionUpdateResponse>, Refusal> {

@@ -51,7 +51,7 @@ macro_rules! acl_filter {
 }
 
 /// A request with codes of ACLs.
-pub(in crate::api) trait AclRequest: Request {
+pub(crate) trait AclRequest: Request {
     /// The types of resource and pattern, the operation and the permission of each entry.
     fn codes(&self) -> impl Iterator<Item = [i8; 4]>;
 
@@ -107,7 +107,7 @@ impl Refuse for DeleteAclsRequest {
 }
 
 /// Lists the ACLs that a filter selects, sorted by resource.
-pub(in crate::api) async fn describe(
+pub(crate) async fn describe(
     ctx: NodeContext,
     request: Arc<DescribeAclsRequest>,
 ) -> Result<Reply<DescribeAclsResponse>, Refusal> {
@@ -152,7 +152,7 @@ fn described_resources(acls: &AclIndex, filter: &AclFilter) -> Vec<DescribeAclsR
 }
 
 /// The handler of CreateAcls and DeleteAcls on a broker.
-pub(in crate::api) async fn forward<R: AclRequest>(
+pub(crate) async fn forward<R: AclRequest>(
     ctx: RequestContext,
     request: Arc<R>,
 ) -> Result<Reply<R::Response>, Refusal> {
@@ -163,7 +163,7 @@ pub(in crate::api) async fn forward<R: AclRequest>(
 }
 
 /// Creates ACLs. One that exists already counts as created.
-pub(in crate::api) async fn create(
+pub(crate) async fn create(
     ctx: ControllerContext,
     request: Arc<CreateAclsRequest>,
 ) -> Result<Reply<CreateAclsResponse>, Refusal> {
@@ -239,7 +239,7 @@ fn refused_creation(refusal: &Refusal) -> AclCreationResult {
 }
 
 /// Deletes the ACLs that filters select, and lists them for each filter.
-pub(in crate::api) async fn delete(
+pub(crate) async fn delete(
     ctx: ControllerContext,
     request: Arc<DeleteAclsRequest>,
 ) -> Result<Reply<DeleteAclsResponse>, Refusal> {

@@ -6,8 +6,8 @@
 //! - `acls`: describes, creates and deletes ACLs.
 //! - `client_quotas`: describes and changes the quotas of clients.
 
-pub(super) mod acls;
-pub(super) mod client_quotas;
-pub(super) mod sasl;
-pub(super) mod scram;
-pub(super) mod tokens;
+pub(crate) mod acls;
+pub(crate) mod client_quotas;
+pub(crate) mod sasl;
+pub(crate) mod scram;
+pub(crate) mod tokens;

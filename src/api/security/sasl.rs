@@ -21,7 +21,7 @@ use crate::protocol::request;
 use crate::protocol::response::EncodeResponse;
 
 /// Refuses to choose a SASL mechanism outside of a login.
-pub(in crate::api) async fn handshake(
+pub(crate) async fn handshake(
     _: NodeContext,
     _: Arc<SaslHandshakeRequest>,
 ) -> Result<Reply<SaslHandshakeResponse>, Refusal> {
@@ -29,7 +29,7 @@ pub(in crate::api) async fn handshake(
 }
 
 /// Refuses to check credentials outside of a login.
-pub(in crate::api) async fn authenticate(
+pub(crate) async fn authenticate(
     _: NodeContext,
     _: Arc<SaslAuthenticateRequest>,
 ) -> Result<Reply<SaslAuthenticateResponse>, Refusal> {
@@ -38,7 +38,7 @@ pub(in crate::api) async fn authenticate(
 }
 
 /// Encodes the refusal of a request that has arrived in the middle of a login.
-pub(in crate::api) fn encode_refusal<R>(
+pub(crate) fn encode_refusal<R>(
     prefix: RequestPrefix,
     body: &Bytes,
     refusal: &Refusal,

@@ -39,7 +39,7 @@ impl AdvertisedAddresses {
     }
 
     /// The address of a node for this client; `None` if the registered one applies.
-    pub(in crate::api) fn of_node(&self, node: NodeId, session: &Session) -> Option<(String, u16)> {
+    pub(crate) fn of_node(&self, node: NodeId, session: &Session) -> Option<(String, u16)> {
         if *session.listener != *self.listener {
             return None;
         }

@@ -21,7 +21,7 @@ pub(crate) struct CreationFailures(Mutex<BTreeMap<&'static str, Instant>>);
 
 impl CreationFailures {
     /// Logs a failure; that of an internal topic as a warning, since it blocks all its users.
-    pub(in crate::api) fn log(&self, topic: &str, code: ErrorCode, reason: Option<&str>) {
+    pub(crate) fn log(&self, topic: &str, code: ErrorCode, reason: Option<&str>) {
         let error = code.name();
         let (users, prefix) = match topic {
             names::GROUP_METADATA_TOPIC => ("consumer group", "offsets.topic"),

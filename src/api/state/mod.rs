@@ -10,8 +10,8 @@
 
 pub(crate) mod advertised;
 pub(crate) mod client_metrics;
-pub(super) mod creation_failures;
+pub(crate) mod creation_failures;
 pub(crate) mod fetch_session;
-pub(super) mod producer_ids;
-pub(super) mod reachability;
-pub(super) mod streams_topics;
+pub(crate) mod producer_ids;
+pub(crate) mod reachability;
+pub(crate) mod streams_topics;

@@ -15,7 +15,7 @@ pub(crate) struct ProducerIdPool {
     block: Mutex<Range<i64>>,
     /// Locked while one task requests a new block, so that the others wait for it.
     refill: tokio::sync::Mutex<()>,
-    pub(in crate::api) denial: NodeDenialLog,
+    pub(crate) denial: NodeDenialLog,
 }
 
 impl ProducerIdPool {
@@ -24,7 +24,7 @@ impl ProducerIdPool {
     }
 
     /// Returns an unused producer id. Requests the next block from the controller if none is left.
-    pub(in crate::api) async fn allocate<F>(
+    pub(crate) async fn allocate<F>(
         &self,
         next_block: impl Fn() -> F,
     ) -> Result<ProducerId, Refusal>

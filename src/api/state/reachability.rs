@@ -24,7 +24,7 @@ const FIRST_USE_MAX: Duration = Duration::from_secs(10);
 /// Kafka uses the machine's host name, which clients on other machines may not resolve. Clients of a
 /// published port cannot always reach the address of the container; Kafka's image advertises
 /// `localhost`, so they get the same.
-pub(in crate::api) fn host_for(session: &Session) -> String {
+pub(crate) fn host_for(session: &Session) -> String {
     match container::client_origin(session.peer.ip()) {
         Origin::Reachable => ip_to_string(session.local.ip()),
         Origin::PublishedPort => "localhost".to_owned(),
@@ -32,7 +32,7 @@ pub(in crate::api) fn host_for(session: &Session) -> String {
 }
 
 /// Formats an IP address; an IPv4 client of an IPv6 socket gets its IPv4 form.
-pub(in crate::api) fn ip_to_string(ip: IpAddr) -> String {
+pub(crate) fn ip_to_string(ip: IpAddr) -> String {
     ip.to_canonical().to_string()
 }
 
@@ -57,7 +57,7 @@ const DONE: u8 = 2;
 
 impl ReachabilityHints {
     /// Notes that a client sends requests other than those for addresses.
-    pub(in crate::api) fn request_received(&self, session: &Session) {
+    pub(crate) fn request_received(&self, session: &Session) {
         if self.published_port.load(Ordering::Relaxed) == WAITING
             && *self.awaited.lock() == Some(session.peer.ip())
         {
@@ -67,7 +67,7 @@ impl ReachabilityHints {
 }
 
 /// Notes that a client gets the address of this node, and logs a hint if it cannot reach it.
-pub(in crate::api) fn address_sent(
+pub(crate) fn address_sent(
     hints: &Arc<ReachabilityHints>,
     session: &Session,
     host: &str,

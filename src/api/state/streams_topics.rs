@@ -28,15 +28,15 @@ struct Creations {
 
 /// What a heartbeat has to do about its missing topics.
 #[derive(Debug, Default, PartialEq)]
-pub(in crate::api) struct Claim {
+pub(crate) struct Claim {
     /// The topics that the caller must create, and then pass to [`StreamsTopics::finish`].
-    pub(in crate::api) topics: Vec<TopicInfo>,
+    pub(crate) topics: Vec<TopicInfo>,
     /// The topics whose last creation has failed, each as `name (reason)`.
-    pub(in crate::api) failures: Vec<String>,
+    pub(crate) failures: Vec<String>,
 }
 
 impl StreamsTopics {
-    pub(in crate::api) fn claim(&self, missing: &[TopicInfo], now: Instant) -> Claim {
+    pub(crate) fn claim(&self, missing: &[TopicInfo], now: Instant) -> Claim {
         let (mut creations, mut claim) = (self.0.lock(), Claim::default());
         creations.failed.retain(|_, (_, until)| now < *until);
         for topic in missing {
@@ -52,12 +52,7 @@ impl StreamsTopics {
     }
 
     /// Ends the creation of a topic. After a failure it is not claimed before `retry_at`.
-    pub(in crate::api) fn finish(
-        &self,
-        topic: &Arc<str>,
-        failure: Option<&str>,
-        retry_at: Instant,
-    ) {
+    pub(crate) fn finish(&self, topic: &Arc<str>, failure: Option<&str>, retry_at: Instant) {
         let mut creations = self.0.lock();
         creations.pending.remove(topic);
         if let Some(reason) = failure.filter(|_| creations.failed.len() < TOPICS_MAX) {

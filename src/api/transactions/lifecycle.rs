@@ -64,7 +64,7 @@ impl Refuse for AddPartitionsToTxnRequest {
     }
 }
 
-pub(in crate::api) async fn add_partitions(
+pub(crate) async fn add_partitions(
     ctx: RequestContext,
     request: Arc<AddPartitionsToTxnRequest>,
 ) -> Result<Reply<AddPartitionsToTxnResponse>, Refusal> {
@@ -169,7 +169,7 @@ fn topic_results(
 }
 
 /// Adds the partition of `__consumer_offsets` that a group has, or will have.
-pub(in crate::api) async fn add_offsets(
+pub(crate) async fn add_offsets(
     ctx: RequestContext,
     request: Arc<AddOffsetsToTxnRequest>,
 ) -> Result<Reply<AddOffsetsToTxnResponse>, Refusal> {
@@ -199,7 +199,7 @@ pub(in crate::api) async fn add_offsets(
 }
 
 /// Commits or aborts a transaction. The response does not wait for the markers.
-pub(in crate::api) async fn end(
+pub(crate) async fn end(
     ctx: RequestContext,
     request: Arc<EndTxnRequest>,
 ) -> Result<Reply<EndTxnResponse>, Refusal> {
@@ -231,7 +231,7 @@ impl Refuse for WriteTxnMarkersRequest {
 }
 
 /// Writes the markers of another coordinator, or of an operator who aborts a hanging transaction.
-pub(in crate::api) async fn write_markers(
+pub(crate) async fn write_markers(
     ctx: RequestContext,
     request: Arc<WriteTxnMarkersRequest>,
 ) -> Result<Reply<WriteTxnMarkersResponse>, Refusal> {

@@ -35,7 +35,7 @@ impl Refuse for DescribeTransactionsRequest {
 }
 
 /// Describes each id once, so that a short request cannot ask for many copies of a large state.
-pub(in crate::api) async fn describe(
+pub(crate) async fn describe(
     ctx: RequestContext,
     request: Arc<DescribeTransactionsRequest>,
 ) -> Result<Reply<DescribeTransactionsResponse>, Refusal> {
@@ -92,7 +92,7 @@ fn refused_state(id: &TransactionalId, code: ErrorCode) -> TransactionState {
         .with_error_code(code.code())
 }
 
-pub(in crate::api) async fn list(
+pub(crate) async fn list(
     ctx: RequestContext,
     request: Arc<ListTransactionsRequest>,
 ) -> Result<Reply<ListTransactionsResponse>, Refusal> {

@@ -6,8 +6,8 @@
 //! - `verification`: checks writes against their transaction.
 //! - `listing`: lists and describes transactions.
 
-pub(super) mod lifecycle;
-pub(super) mod listing;
-pub(super) mod offsets;
-pub(super) mod producers;
-pub(super) mod verification;
+pub(crate) mod lifecycle;
+pub(crate) mod listing;
+pub(crate) mod offsets;
+pub(crate) mod producers;
+pub(crate) mod verification;

@@ -31,7 +31,7 @@ impl Refuse for TxnOffsetCommitRequest {
     }
 }
 
-pub(in crate::api) async fn commit(
+pub(crate) async fn commit(
     ctx: RequestContext,
     request: Arc<TxnOffsetCommitRequest>,
 ) -> Result<Reply<TxnOffsetCommitResponse>, Refusal> {

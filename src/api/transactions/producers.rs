@@ -39,7 +39,7 @@ const NO_PRODUCER_ID: i64 = -1;
 /// The longest time that a request waits for the controller to assign producer ids.
 const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(3);
 
-pub(in crate::api) fn producer_epoch(
+pub(crate) fn producer_epoch(
     id: kafka_protocol::messages::ProducerId,
     epoch: i16,
 ) -> ProducerEpoch {
@@ -119,7 +119,7 @@ impl RequestContext {
 }
 
 /// Assigns the next block of producer ids to a broker.
-pub(in crate::api) async fn allocate_producer_ids(
+pub(crate) async fn allocate_producer_ids(
     ctx: ControllerContext,
     request: Arc<AllocateProducerIdsRequest>,
 ) -> Result<Reply<AllocateProducerIdsResponse>, Refusal> {
@@ -146,7 +146,7 @@ impl Refuse for InitProducerIdRequest {
     }
 }
 
-pub(in crate::api) async fn init_producer_id(
+pub(crate) async fn init_producer_id(
     ctx: RequestContext,
     request: Arc<InitProducerIdRequest>,
 ) -> Result<Reply<InitProducerIdResponse>, Refusal> {
@@ -216,7 +216,7 @@ impl Refuse for DescribeProducersRequest {
     }
 }
 
-pub(in crate::api) async fn describe_producers(
+pub(crate) async fn describe_producers(
     ctx: RequestContext,
     request: Arc<DescribeProducersRequest>,
 ) -> Result<Reply<DescribeProducersResponse>, Refusal> {

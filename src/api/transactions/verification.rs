@@ -13,7 +13,7 @@ use crate::replica::partition::Partition;
 
 /// What the version of a request shows about its producer.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::api) enum ProducerProtocol {
+pub(crate) enum ProducerProtocol {
     Original,
     KnowsAbortableError,
     /// The producer uses transaction version 2, and leaves it to brokers to add partitions.
@@ -21,16 +21,16 @@ pub(in crate::api) enum ProducerProtocol {
 }
 
 /// The transaction to which a request writes.
-pub(in crate::api) struct WritingTransaction<'a> {
-    pub(in crate::api) transactional_id: &'a str,
-    pub(in crate::api) producer: ProducerEpoch,
-    pub(in crate::api) protocol: ProducerProtocol,
+pub(crate) struct WritingTransaction<'a> {
+    pub(crate) transactional_id: &'a str,
+    pub(crate) producer: ProducerEpoch,
+    pub(crate) protocol: ProducerProtocol,
 }
 
 impl WritingTransaction<'_> {
     /// Returns what the append to each partition needs. Each comes with the first sequence of its
     /// batch, and the partitions of a topic are adjacent.
-    pub(in crate::api) async fn verify(
+    pub(crate) async fn verify(
         &self,
         ctx: &RequestContext,
         partitions: &[(Arc<Partition>, i32)],
@@ -89,7 +89,7 @@ impl WritingTransaction<'_> {
     }
 
     /// Whether the producer must retry after an error, but does not know that of this code.
-    pub(in crate::api) fn needs_retriable_code(&self, code: ErrorCode) -> bool {
+    pub(crate) fn needs_retriable_code(&self, code: ErrorCode) -> bool {
         use ErrorCode::{
             ConcurrentTransactions, CoordinatorLoadInProgress, CoordinatorNotAvailable,
             NetworkException, NotCoordinator, OperationNotAttempted,

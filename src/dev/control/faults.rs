@@ -10,12 +10,12 @@ use super::error::ApiError;
 use super::json::Json;
 use super::nodes::broker_id;
 use super::route::{Id, Route};
-use crate::api::faults::rule::{Disconnect, Effects, Rule, RuleError};
-use crate::api::faults::selection::Match;
-use crate::api::faults::table::{FaultId, FaultStatus};
 use crate::base::logging::info;
 use crate::dev::cluster::Cluster;
 use crate::protocol::error::ErrorCode;
+use crate::router::faults::rule::{Disconnect, Effects, Rule, RuleError};
+use crate::router::faults::selection::Match;
+use crate::router::faults::table::{FaultId, FaultStatus};
 
 const LOGGER: &str = "barnabas::dev::control::faults";
 

@@ -94,7 +94,7 @@ struct PendingFetch {
 }
 
 /// Returns records of partitions, and waits for new ones if there are too few.
-pub(in crate::api) async fn fetch(
+pub(crate) async fn fetch(
     ctx: RequestContext,
     request: Arc<FetchRequest>,
 ) -> Result<Reply<FetchResponseFrame>, Refusal> {

@@ -32,7 +32,7 @@ impl Refuse for ShareAcknowledgeRequest {
 }
 
 /// Takes the acknowledgements of a member.
-pub(in crate::api) async fn share_acknowledge(
+pub(crate) async fn share_acknowledge(
     ctx: RequestContext,
     request: Arc<ShareAcknowledgeRequest>,
 ) -> Result<Reply<ShareAcknowledgeResponse>, Refusal> {

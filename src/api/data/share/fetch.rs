@@ -54,7 +54,7 @@ fn error_frame(code: ErrorCode) -> ShareFetchFrame {
 }
 
 /// Takes the acknowledgements of a member, and acquires records for it.
-pub(in crate::api) async fn share_fetch(
+pub(crate) async fn share_fetch(
     ctx: RequestContext,
     request: Arc<ShareFetchRequest>,
 ) -> Result<Reply<ShareFetchFrame>, Refusal> {

@@ -5,6 +5,6 @@
 //! - `acknowledge`: ShareAcknowledge, and the acknowledgements within ShareFetch.
 //! - `checks`: the checks and errors that both have.
 
-pub(in crate::api) mod acknowledge;
+pub(crate) mod acknowledge;
 mod checks;
-pub(in crate::api) mod fetch;
+pub(crate) mod fetch;

@@ -27,7 +27,7 @@ use tokio::sync::{Semaphore, watch};
 pub(crate) use self::instances::InstanceSeries;
 use self::instances::{Instances, Push, Sender};
 use self::series::{Payload, PayloadError, PushedSeries};
-pub(in crate::api) use self::subscriptions::cut_property;
+pub(crate) use self::subscriptions::cut_property;
 use self::subscriptions::{Client, ClientSubscription};
 use crate::base::Uuid;
 use crate::base::logging::warn;
@@ -76,12 +76,12 @@ pub(crate) struct ClientMetricsReport {
 }
 
 /// The origin of a request.
-pub(in crate::api) struct Origin<'a> {
-    pub(in crate::api) session: &'a Session,
-    pub(in crate::api) client_id: &'a str,
-    pub(in crate::api) instance_id: Uuid,
+pub(crate) struct Origin<'a> {
+    pub(crate) session: &'a Session,
+    pub(crate) client_id: &'a str,
+    pub(crate) instance_id: Uuid,
     /// The tasks of the listener.
-    pub(in crate::api) tasks: &'a Tasks,
+    pub(crate) tasks: &'a Tasks,
 }
 
 impl ClientMetrics {
@@ -114,7 +114,7 @@ impl ClientMetrics {
     }
 
     /// Returns what the subscriptions ask of a client.
-    pub(in crate::api) fn subscribe(
+    pub(crate) fn subscribe(
         self: &Arc<Self>,
         origin: &Origin<'_>,
     ) -> Result<Arc<ClientSubscription>, ErrorCode> {
@@ -124,7 +124,7 @@ impl ClientMetrics {
 
     /// Returns the subscription of a new client if that client gets no instance id yet. librdkafka
     /// prints a line to standard error when it gets one, and needs none until it has to push.
-    pub(in crate::api) fn subscription_without_id(
+    pub(crate) fn subscription_without_id(
         &self,
         origin: &Origin<'_>,
     ) -> Option<Arc<ClientSubscription>> {
@@ -134,7 +134,7 @@ impl ClientMetrics {
     }
 
     /// Replaces the series of a client.
-    pub(in crate::api) async fn push(
+    pub(crate) async fn push(
         self: &Arc<Self>,
         origin: &Origin<'_>,
         request: &PushTelemetryRequest,

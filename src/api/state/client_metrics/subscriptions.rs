@@ -75,7 +75,7 @@ impl Client {
 }
 
 /// The part of a client's property that is stored. A cut text is still too long for any pattern.
-pub(in crate::api) fn cut_property(text: &str) -> &str {
+pub(crate) fn cut_property(text: &str) -> &str {
     &text[..text.ceil_char_boundary(PROPERTY_BYTES_MAX + 1)]
 }
 

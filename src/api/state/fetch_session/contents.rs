@@ -10,7 +10,7 @@ use crate::base::TopicId;
 
 impl FetchSessionCache {
     /// All partitions of a session, including the parked ones.
-    pub(in crate::api) fn partitions(&self, id: i32) -> Vec<RequestedPartition> {
+    pub(crate) fn partitions(&self, id: i32) -> Vec<RequestedPartition> {
         let Some(session) = self.find(id) else {
             return Vec::new();
         };
@@ -20,10 +20,7 @@ impl FetchSessionCache {
     }
 
     /// The partitions that a request reads without listing them.
-    pub(in crate::api) fn implied_partitions(
-        &self,
-        request: &FetchRequest,
-    ) -> Vec<RequestedPartition> {
+    pub(crate) fn implied_partitions(&self, request: &FetchRequest) -> Vec<RequestedPartition> {
         let session = self.find(request.session_id);
         let Some(session) = session.filter(|_| request.session_epoch > INITIAL_EPOCH) else {
             return Vec::new();
@@ -46,11 +43,7 @@ impl FetchSessionCache {
     }
 
     /// Makes the next response contain these partitions, whose offsets the client did not get.
-    pub(in crate::api) fn mark_unsent(
-        &self,
-        id: i32,
-        keys: impl IntoIterator<Item = RequestedKey>,
-    ) {
+    pub(crate) fn mark_unsent(&self, id: i32, keys: impl IntoIterator<Item = RequestedKey>) {
         let Some(session) = self.find(id) else {
             return;
         };

@@ -7,8 +7,8 @@
 //! FetchManager).
 
 mod contents;
-pub(in crate::api) mod parked;
-pub(in crate::api) mod requested;
+pub(crate) mod parked;
+pub(crate) mod requested;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -34,7 +34,7 @@ use requested::{RequestedKey, RequestedPartition};
 const SESSION_EVICTION_AGE: Duration = Duration::from_secs(120);
 
 /// The session id of requests and responses without a session.
-pub(in crate::api) const NO_SESSION: i32 = 0;
+pub(crate) const NO_SESSION: i32 = 0;
 /// The session epoch of a request that creates a session.
 const INITIAL_EPOCH: i32 = 0;
 /// The session epoch of a request that closes a session or uses none.
@@ -78,7 +78,7 @@ impl CachedSession {
 
 /// The fetch session of one client: its partitions, and the epoch that its next request must have.
 #[derive(Debug)]
-pub(in crate::api) struct FetchSession {
+pub(crate) struct FetchSession {
     id: i32,
     epoch: i32,
     uses_topic_ids: bool,
@@ -99,9 +99,9 @@ struct CachedPartition {
 }
 
 /// The partitions that a fetch request reads, and how it uses a fetch session.
-pub(in crate::api) struct FetchContext {
-    pub(in crate::api) partitions: Vec<RequestedPartition>,
-    pub(in crate::api) session_use: SessionUse,
+pub(crate) struct FetchContext {
+    pub(crate) partitions: Vec<RequestedPartition>,
+    pub(crate) session_use: SessionUse,
 }
 
 impl FetchContext {
@@ -114,7 +114,7 @@ impl FetchContext {
 }
 
 /// How a fetch request uses a session.
-pub(in crate::api) enum SessionUse {
+pub(crate) enum SessionUse {
     Sessionless,
     /// The response creates a new session.
     New,
@@ -127,12 +127,12 @@ pub(in crate::api) enum SessionUse {
 
 impl SessionUse {
     /// Whether the session exists already; the client's next request then depends on this response.
-    pub(in crate::api) fn is_existing(&self) -> bool {
+    pub(crate) fn is_existing(&self) -> bool {
         matches!(self, Self::Existing { .. })
     }
 
     /// Reports changes of the partitions that the request skips; `None` if it reads all.
-    pub(in crate::api) fn parked_activity(&self) -> Option<Arc<SessionActivity>> {
+    pub(crate) fn parked_activity(&self) -> Option<Arc<SessionActivity>> {
         match self {
             Self::Existing { session, .. } => session.lock().parked.activity(),
             Self::Sessionless | Self::New => None,
@@ -140,7 +140,7 @@ impl SessionUse {
     }
 
     /// Whether one of these high watermarks is greater than the one that the session has sent.
-    pub(in crate::api) fn has_unsent_high_watermark<'a>(
+    pub(crate) fn has_unsent_high_watermark<'a>(
         &self,
         mut current: impl Iterator<Item = (&'a RequestedKey, i64)>,
     ) -> bool {
@@ -159,7 +159,7 @@ impl SessionUse {
 
     /// Returns the skipped partitions that have changed, which the request must read too, each with the
     /// log start offset that the client has. `None` if the changes belong to a newer request.
-    pub(in crate::api) fn unpark_changed(&self) -> Option<(Vec<RequestedPartition>, Vec<i64>)> {
+    pub(crate) fn unpark_changed(&self) -> Option<(Vec<RequestedPartition>, Vec<i64>)> {
         let Self::Existing { session, epoch } = self else {
             return None;
         };
@@ -187,7 +187,7 @@ impl FetchSessionCache {
     }
 
     /// Returns the partitions that a request reads: its own and those of its session.
-    pub(in crate::api) fn new_context(
+    pub(crate) fn new_context(
         &self,
         request: &FetchRequest,
         uses_topic_ids: bool,
@@ -225,7 +225,7 @@ impl FetchSessionCache {
         Ok(FetchContext::new(partitions, session_use))
     }
 
-    pub(in crate::api) fn close(&self, id: i32) {
+    pub(crate) fn close(&self, id: i32) {
         if id != NO_SESSION {
             // The partitions of a large session are released without the lock of the cache.
             let closed = self.sessions.write().remove(&id);
@@ -245,7 +245,7 @@ impl FetchSessionCache {
     }
 
     /// Creates a session and returns its id, or [`NO_SESSION`] if the cache is full.
-    pub(in crate::api) fn create_session<'a>(
+    pub(crate) fn create_session<'a>(
         &self,
         is_follower: bool,
         by_id: bool,
@@ -316,7 +316,7 @@ fn evict_session(
 }
 
 impl FetchSession {
-    pub(in crate::api) fn id(&self) -> i32 {
+    pub(crate) fn id(&self) -> i32 {
         self.id
     }
 
@@ -331,7 +331,7 @@ impl FetchSession {
     }
 
     /// Whether the request with this session epoch is the latest of the session.
-    pub(in crate::api) fn is_latest_request(&self, epoch: i32) -> bool {
+    pub(crate) fn is_latest_request(&self, epoch: i32) -> bool {
         self.epoch == next_epoch(epoch)
     }
 
@@ -379,13 +379,13 @@ impl FetchSession {
     }
 
     /// Lets later requests skip a partition after a read without records, until it changes.
-    pub(in crate::api) fn park(&mut self, rank: u64, read: &EmptyRead, replica: &Partition) {
+    pub(crate) fn park(&mut self, rank: u64, read: &EmptyRead, replica: &Partition) {
         self.parked.park(rank, read, replica, &mut self.partitions);
     }
 
     /// Returns whether a partition has changed and must be in the response, and stores its offsets.
     /// A partition with records moves to the end, so that it does not starve others.
-    pub(in crate::api) fn must_send(
+    pub(crate) fn must_send(
         &mut self,
         key: &RequestedKey,
         data: &PartitionData,

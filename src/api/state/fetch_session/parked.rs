@@ -15,16 +15,16 @@ use crate::replica::partition::parked_fetch::{Parking, SessionActivity};
 
 /// All that decides the result of a read without records, apart from the partition and the position.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in crate::api) struct ReadConditions {
-    pub(in crate::api) version: i16,
-    pub(in crate::api) isolation_level: i8,
+pub(crate) struct ReadConditions {
+    pub(crate) version: i16,
+    pub(crate) isolation_level: i8,
     /// The id of the replica in both of its fields, and the broker epoch.
-    pub(in crate::api) replica: (i32, i32, i64),
+    pub(crate) replica: (i32, i32, i64),
     /// With an authorizer: the client's end of the connection, and the version of the ACLs.
-    pub(in crate::api) access: Option<(SocketAddr, u64)>,
+    pub(crate) access: Option<(SocketAddr, u64)>,
     /// Whether the leader may direct the client to a follower. That depends on the fetches of
     /// followers, so no partition is parked.
-    pub(in crate::api) may_be_redirected: bool,
+    pub(crate) may_be_redirected: bool,
 }
 
 /// Partitions by their rank in the session.

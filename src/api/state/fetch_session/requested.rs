@@ -10,43 +10,43 @@ use crate::metadata::image::MetadataImage;
 
 /// The name or id by which a fetch request refers to a topic.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(in crate::api) enum TopicKey {
+pub(crate) enum TopicKey {
     Name(Arc<str>),
     Id(TopicId),
 }
 
 /// The topic and index by which a fetch request refers to a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(in crate::api) struct RequestedKey {
-    pub(in crate::api) topic: TopicKey,
-    pub(in crate::api) index: i32,
+pub(crate) struct RequestedKey {
+    pub(crate) topic: TopicKey,
+    pub(crate) index: i32,
 }
 
 /// Where to start reading a partition, and how much, as given by the fetch request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::api) struct FetchPosition {
-    pub(in crate::api) fetch_offset: i64,
+pub(crate) struct FetchPosition {
+    pub(crate) fetch_offset: i64,
     /// The log start offset of a follower.
-    pub(in crate::api) log_start_offset: i64,
-    pub(in crate::api) current_leader_epoch: i32,
-    pub(in crate::api) last_fetched_epoch: i32,
-    pub(in crate::api) max_bytes: i32,
+    pub(crate) log_start_offset: i64,
+    pub(crate) current_leader_epoch: i32,
+    pub(crate) last_fetched_epoch: i32,
+    pub(crate) max_bytes: i32,
 }
 
 /// One partition of a fetch request, without references to the request's buffer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::api) struct RequestedPartition {
-    pub(in crate::api) key: RequestedKey,
+pub(crate) struct RequestedPartition {
+    pub(crate) key: RequestedKey,
     /// The topic's name, even after its deletion; `None` while the topic id is unknown.
-    pub(in crate::api) topic_name: Option<Arc<str>>,
-    pub(in crate::api) position: FetchPosition,
+    pub(crate) topic_name: Option<Arc<str>>,
+    pub(crate) position: FetchPosition,
     /// Orders the partitions of a session for reading; 0 outside of a session.
-    pub(in crate::api) rank: u64,
+    pub(crate) rank: u64,
 }
 
 impl RequestedPartition {
     /// Looks up the topic's name if only the topic id is known.
-    pub(in crate::api) fn resolve_topic_name(&mut self, image: &MetadataImage) {
+    pub(crate) fn resolve_topic_name(&mut self, image: &MetadataImage) {
         if let (None, TopicKey::Id(id)) = (&self.topic_name, &self.key.topic) {
             let topic = image.topics.topic_by_id(*id);
             self.topic_name = topic.map(|topic| topic.name.clone());
@@ -55,7 +55,7 @@ impl RequestedPartition {
 }
 
 /// Returns the partitions that a request removes from its fetch session.
-pub(in crate::api) fn forgotten_partitions(
+pub(crate) fn forgotten_partitions(
     request: &FetchRequest,
     uses_topic_ids: bool,
 ) -> impl Iterator<Item = RequestedKey> {

@@ -13,7 +13,7 @@ pub(crate) struct RequestControls {
 }
 
 impl RequestControls {
-    pub(in crate::api) fn new(apis: ApiCatalog) -> Self {
+    pub(in crate::router) fn new(apis: ApiCatalog) -> Self {
         Self {
             faults: FaultTable::new(apis.clone()),
             journal: Journal::new(apis),
@@ -29,6 +29,6 @@ impl RequestControls {
 
 /// What one broker needs to intercept the requests of its clients.
 pub(crate) struct BrokerControls {
-    pub(in crate::api) requests: Arc<RequestControls>,
-    pub(in crate::api) connections: Arc<Connections>,
+    pub(in crate::router) requests: Arc<RequestControls>,
+    pub(in crate::router) connections: Arc<Connections>,
 }

@@ -12,7 +12,7 @@ use crate::base::TopicId;
 use crate::protocol::error::{ErrorCode, Refusal};
 
 /// A request of clients, into which errors can be injected. By default it fails as a whole.
-pub(in crate::api) trait Injectable:
+pub(in crate::router) trait Injectable:
     Refuse<Response: ResponseErrors> + Send + Sync + Sized + 'static
 {
     const PARTS: PartKinds = &[];
@@ -36,20 +36,20 @@ pub(in crate::api) trait Injectable:
     fn hold_back_records(&mut self) {}
 }
 
-pub(in crate::api) type Keep<'a> = &'a mut dyn FnMut(Part) -> bool;
+pub(in crate::router) type Keep<'a> = &'a mut dyn FnMut(Part) -> bool;
 
-pub(in crate::api) enum Injection<R: Refuse> {
+pub(in crate::router) enum Injection<R: Refuse> {
     /// Nothing is executed.
     Whole(R::Response),
     /// This request is executed, and the function adds the errors to its response.
     Partly(R, Amend<R::Response>),
 }
 
-pub(in crate::api) type Amend<T> = Box<dyn FnOnce(&mut T) + Send>;
+pub(in crate::router) type Amend<T> = Box<dyn FnOnce(&mut T) + Send>;
 
 /// An error for the parts that a rule selects.
 #[derive(Clone)]
-pub(in crate::api) struct Failure {
+pub(in crate::router) struct Failure {
     pub(super) code: ErrorCode,
     pub(super) selection: Match,
 }

@@ -29,7 +29,7 @@ use crate::os::per_worker::WorkerRef;
 use crate::protocol::error::ErrorCode;
 
 /// Passes a request to `exempt` if it is malformed or fetches for a follower.
-pub(in crate::api) fn intercept(
+pub(in crate::router) fn intercept(
     controls: &Arc<BrokerControls>,
     api: ClientApi,
     ctx: RequestContext,

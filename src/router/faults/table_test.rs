@@ -1,9 +1,9 @@
 use futures_util::FutureExt;
 
 use super::*;
-use crate::api::faults::rule::{Disconnect, Effects};
-use crate::api::faults::selection::{Field, Match, Part, PartKinds};
 use crate::base::NodeId;
+use crate::router::faults::rule::{Disconnect, Effects};
+use crate::router::faults::selection::{Field, Match, Part, PartKinds};
 
 fn table() -> FaultTable {
     let commit: PartKinds = &[&[Field::Group, Field::Topic, Field::Partition]];

@@ -9,7 +9,6 @@ use kafka_protocol::protocol::Request;
 
 use super::access_cases_test::{cases, id_of_t, text};
 use super::access_test::TestBroker;
-use super::definition::{Api, find_api};
 use super::faults::RequestControls;
 use super::faults::journal::{Entry, Outcome};
 use super::faults::rule::{Effects, Rule};
@@ -17,6 +16,7 @@ use super::faults::selection::Match;
 use super::new_request_controls;
 use super::table::tests::small_bytes;
 use super::table::{APIS, client_api, refuses};
+use crate::api::definition::{Api, find_api};
 use crate::protocol::error::ErrorCode::{
     self, NotCoordinator, PolicyViolation, RebootstrapRequired, UnstableOffsetCommit,
 };

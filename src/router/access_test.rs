@@ -15,15 +15,15 @@ use super::access_cases_test::{
     Case, alter_share_offsets, cases, decode_response, further_cases, id_of_t, offset_commit,
     request_frame, share_fetch, text, topic,
 };
-use super::context::{BrokerServices, NodeServices};
-use super::controller::{ActiveController, ControllerServices};
-use super::definition::find_api;
 use super::faults::RequestControls;
 use super::new_interceptor;
-use super::state::client_metrics::ClientMetrics;
-use super::state::fetch_session::FetchSessionCache;
 use super::table::APIS;
-use super::{ApiDispatcher, LocalDispatcher};
+use crate::api::context::{BrokerServices, NodeServices};
+use crate::api::controller::{ActiveController, ControllerServices};
+use crate::api::definition::find_api;
+use crate::api::state::client_metrics::ClientMetrics;
+use crate::api::state::fetch_session::FetchSessionCache;
+use crate::api::{ApiDispatcher, LocalDispatcher};
 use crate::base::{DirectoryId, Uuid};
 use crate::client::{ControllerRoute, NodeConnector};
 use crate::controller::Controller;

@@ -69,7 +69,7 @@ impl Part {
 
 /// A field of [`Part`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::api) enum Field {
+pub(in crate::router) enum Field {
     Topic,
     Partition,
     Group,
@@ -88,7 +88,7 @@ impl Field {
 }
 
 /// The fields of each kind of part that the requests of an API can have.
-pub(in crate::api) type PartKinds = &'static [&'static [Field]];
+pub(in crate::router) type PartKinds = &'static [&'static [Field]];
 
 /// Conditions that a request must all meet. Those on parts must hold for the same part.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -160,10 +160,10 @@ pub(crate) enum MatchError {
 
 /// The names of all APIs, with the parts of those that clients send.
 #[derive(Clone)]
-pub(in crate::api) struct ApiCatalog(Arc<[(&'static str, Option<PartKinds>)]>);
+pub(in crate::router) struct ApiCatalog(Arc<[(&'static str, Option<PartKinds>)]>);
 
 impl ApiCatalog {
-    pub(in crate::api) fn new(
+    pub(in crate::router) fn new(
         apis: impl IntoIterator<Item = (&'static str, Option<PartKinds>)>,
     ) -> Self {
         Self(apis.into_iter().collect())

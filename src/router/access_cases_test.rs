@@ -35,8 +35,8 @@ use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProdu
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, HeaderVersion, Request, StrBytes};
 
-use super::definition::find_api;
 use super::table::APIS;
+use crate::api::definition::find_api;
 use crate::base::{LeaderEpoch, TopicId};
 use crate::coordinator::share_state::{
     DeleteState, InitializeState, ReadState, ReadSummary, SharePartitionKey, StateCall, WriteState,

@@ -29,12 +29,12 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::HeaderVersion;
 
-use super::context::NodeContext;
-use super::controller::ControllerContext;
-use super::definition::{Api, Handlers, Pipelining, broker_handler};
 use super::faults::{self, ClientApi, Injectable};
-use super::serve::{self, Reply};
-use super::{
+use crate::api::context::NodeContext;
+use crate::api::controller::ControllerContext;
+use crate::api::definition::{Api, Handlers, Pipelining, broker_handler};
+use crate::api::serve::{self, Reply};
+use crate::api::{
     admin, cluster, data, envelope, forward, frequent, groups, security, telemetry, transactions,
     versions,
 };
@@ -369,7 +369,7 @@ pub(super) mod tests {
 
     /// Pseudo-random bytes from 0 to 2. They often decode as requests, since they are short counts,
     /// short strings and nulls.
-    pub(in crate::api) fn small_bytes(seed: u64) -> Vec<u8> {
+    pub(in crate::router) fn small_bytes(seed: u64) -> Vec<u8> {
         const CHOICE: [u8; 8] = [0, 0, 0, 0, 1, 1, 2, 2];
         let mut state = seed;
         let next = || {

@@ -25,14 +25,14 @@ use crate::protocol::response::EncodeResponse;
 
 /// What the table of APIs has for one that clients send.
 #[derive(Clone, Copy)]
-pub(in crate::api) struct ClientApi {
-    pub(in crate::api) parts: PartKinds,
+pub(in crate::router) struct ClientApi {
+    pub(in crate::router) parts: PartKinds,
     /// Returns `None` for a malformed body.
-    pub(in crate::api) decode: fn(&Bytes, i16) -> Option<Box<dyn AnyRequest>>,
+    pub(in crate::router) decode: fn(&Bytes, i16) -> Option<Box<dyn AnyRequest>>,
 }
 
 /// A decoded request with its handler.
-pub(in crate::api) trait AnyRequest: Send + Sync {
+pub(in crate::router) trait AnyRequest: Send + Sync {
     fn parts(&mut self, ctx: &RequestContext) -> Vec<Part>;
     fn can_fail(&self, ctx: &RequestContext, parts: &[Part], code: ErrorCode) -> bool;
     fn expects_response(&self) -> bool;
@@ -52,7 +52,7 @@ struct Decoded<R: Injectable> {
     handler: BrokerHandler<R>,
 }
 
-pub(in crate::api) fn decode<R>(
+pub(in crate::router) fn decode<R>(
     body: &Bytes,
     version: i16,
     handler: BrokerHandler<R>,
@@ -137,7 +137,7 @@ fn erase_later<T: Response>(
     Box::pin(async { erase(response.await, amend) })
 }
 
-pub(in crate::api) trait Response:
+pub(in crate::router) trait Response:
     Any + Send + ThrottledResponse + ResponseErrors
 {
     fn encode_boxed(self: Box<Self>, correlation_id: i32, version: i16) -> anyhow::Result<Chunks>;
@@ -149,7 +149,7 @@ impl<T: EncodeResponse + ThrottledResponse + ResponseErrors> Response for T {
     }
 }
 
-pub(in crate::api) struct AnyResponse(Box<dyn Response>);
+pub(in crate::router) struct AnyResponse(Box<dyn Response>);
 
 impl AnyResponse {
     pub(super) fn as_fetch(&mut self) -> Option<&mut FetchResponseFrame> {
