@@ -98,7 +98,7 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
-    use crate::os::per_worker::tests::on_worker;
+    use crate::os::testkit::on_worker;
 
     fn image_at(end_offset: i64) -> PublishedImage {
         let image = Arc::default();

@@ -34,7 +34,7 @@ fn a_heartbeat_writes_a_record_only_if_its_cordoned_directories_are_news() {
     assert_eq!(report(&mut cluster, broker, Some(&[own, own])), 1);
     assert_eq!(report(&mut cluster, broker, Some(&[own])), 0);
     assert_eq!(report(&mut cluster, broker, None), 0);
-    crate::metadata::image::tests::assert_rebuild_is_equal(cluster.story.machine.image());
+    crate::metadata::testkit::assert_rebuild_is_equal(cluster.story.machine.image());
     cluster.check_reload();
 
     let mut older = cluster_at_metadata_version(29);

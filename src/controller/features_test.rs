@@ -176,7 +176,7 @@ fn upgrading_metadata_version_writes_registration_data_that_old_records_could_no
     assert!(registered.directories.is_empty());
     let partition = image.partition("t", 0).unwrap();
     assert_eq!(partition.directories, [DirectoryId::MIGRATING]);
-    crate::metadata::image::tests::assert_rebuild_is_equal(image);
+    crate::metadata::testkit::assert_rebuild_is_equal(image);
 
     updates(&mut cluster, Upgrade, &RELEASE_4_1).unwrap();
     let image = cluster.story.machine.image();

@@ -13,9 +13,9 @@ use crate::machine::testkit::{ReplayableMachine, Scenario};
 use crate::metadata::bootstrap;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::{DynamicOptions, Resource, ResourceType};
-use crate::metadata::image::tests::image_from_records;
 use crate::metadata::image::topics::Partition;
 use crate::metadata::record::{Endpoint, Record};
+use crate::metadata::testkit::image_from_records;
 use crate::metadata::version::METADATA_VERSION;
 use crate::protocol::error::{ErrorCode, Refusal};
 
@@ -336,7 +336,7 @@ impl TestCluster {
 
     pub(super) fn check_reload(mut self) {
         self.story.reloads();
-        crate::metadata::image::tests::assert_rebuild_is_equal(self.story.machine.image());
+        crate::metadata::testkit::assert_rebuild_is_equal(self.story.machine.image());
     }
 }
 

@@ -169,7 +169,8 @@ mod tests {
     use crate::coordinator::group::scenario::empty_machine;
     use crate::log::config::LogConfig;
     use crate::log::testkit::batch;
-    use crate::os::disk::{Disk, OpenMode, TempDir};
+    use crate::os::disk::{Disk, OpenMode};
+    use crate::os::testkit::TempDir;
     use crate::replica::testkit::leader;
 
     #[tokio::test]

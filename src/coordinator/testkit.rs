@@ -19,8 +19,9 @@ use crate::metadata::image::MetadataImage;
 use crate::metadata::image::changes::Changes;
 use crate::metadata::names::GROUP_METADATA_TOPIC;
 use crate::metadata::record::{PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
-use crate::os::disk::{Disk, TempDir};
+use crate::os::disk::Disk;
 use crate::os::tasks::Tasks;
+use crate::os::testkit::TempDir;
 use crate::protocol::error::ErrorCode;
 use crate::replica::manager::ReplicaManager;
 

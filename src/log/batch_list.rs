@@ -230,7 +230,7 @@ mod tests {
     use super::*;
     use crate::log::config::LogConfig;
     use crate::log::testkit::{append, append_marker, batch, open_crashed, producer_batch};
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
 
     fn range(offsets: Range<i64>, span: i64, max_bytes: u64) -> BatchRange {
         BatchRange {

@@ -116,7 +116,7 @@ fn parse_epoch(line: &str) -> Option<(i32, i64)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
 
     #[test]
     fn offsets_survive_the_round_trip() {

@@ -146,8 +146,8 @@ mod tests {
         append, batch, client_append, coordinator_append, files_of, marker_batch, open_crashed,
         producer_batch, segment_bytes, small_segments,
     };
-    use crate::os::disk::TempDir;
     use crate::os::sim_disk;
+    use crate::os::testkit::TempDir;
 
     #[test]
     fn the_files_of_a_follower_equal_those_of_its_leader() {

@@ -13,7 +13,8 @@ use super::read::{LogSlice, ReadRange};
 use super::segment::Segment;
 use super::testkit::*;
 use crate::base::TopicPartition;
-use crate::os::disk::{Disk, TempDir};
+use crate::os::disk::Disk;
+use crate::os::testkit::TempDir;
 
 /// The deleted files below a directory that this process still has open.
 fn deleted_and_open(dir: &Path) -> Vec<String> {

@@ -7,9 +7,10 @@ use super::config::LogConfig;
 use super::log::Log;
 use super::testkit::*;
 use crate::base::LeaderEpoch;
-use crate::os::disk::{Disk, TempDir};
+use crate::os::disk::Disk;
 use crate::os::random::TestRng;
 use crate::os::sim_disk;
+use crate::os::testkit::TempDir;
 use crate::protocol::records::batch::Batches;
 
 fn stored(dir: &Path) -> Vec<(i32, i64)> {

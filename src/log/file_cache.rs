@@ -360,7 +360,7 @@ impl Drop for LazyFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
 
     /// Creates `count` files named `0`, `1` and so on, whose content is their number.
     fn files(cache: &Arc<FileCache>, dir: &TempDir, count: u8) -> Vec<LazyFile> {

@@ -331,7 +331,7 @@ pub(crate) fn segment_file_path(dir: &Path, offset: i64, kind: SegmentFile) -> P
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
 
     #[test]
     fn file_names_are_read_as_they_are_written() {

@@ -6,9 +6,9 @@ use crate::log::testkit::{
     append, batch, client_append, files_of, open_crashed, producer_batch, small_segments,
 };
 use crate::log::validator::{ValidationContext, validate_in_place};
-use crate::os::disk::TempDir;
 use crate::os::random::TestRng;
 use crate::os::sim_disk::{self, Failure};
+use crate::os::testkit::TempDir;
 use crate::protocol::records::batch::TimestampType;
 
 fn append_all(

@@ -93,7 +93,7 @@ mod tests {
     use crate::log::testkit::{
         NOW, append, append_marker, batch, keyed, open_crashed, producer_batch, try_clean,
     };
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
 
     #[test]
     fn markers_and_aborted_records_do_not_count() {

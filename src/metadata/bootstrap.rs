@@ -98,8 +98,8 @@ pub(crate) fn activation_records(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::image::tests::{CLEAN_LOG, assert_rebuild_is_equal, image_from_records};
-    use crate::metadata::record::tests::decode_hex;
+    use crate::metadata::testkit::decode_hex;
+    use crate::metadata::testkit::{CLEAN_LOG, assert_rebuild_is_equal, image_from_records};
 
     #[test]
     fn the_first_records_equal_those_of_kafka() {

@@ -17,5 +17,7 @@ pub(crate) mod placement;
 pub(crate) mod record;
 pub(crate) mod releases;
 pub(crate) mod support;
+#[cfg(test)]
+pub(crate) mod testkit;
 pub(crate) mod version;
 pub(crate) mod view;

@@ -488,17 +488,12 @@ message! {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use super::*;
+    use crate::metadata::testkit::decode_hex;
 
     /// Records encoded by Kafka 4.1.2: name, record type, version and body in hex.
     const SAMPLES: &str = include_str!("testdata/records.txt");
-
-    /// Decodes a line of hex digits.
-    pub(crate) fn decode_hex(line: &str) -> Vec<u8> {
-        let digits = |pair| u8::from_str_radix(str::from_utf8(pair).unwrap(), 16).unwrap();
-        line.as_bytes().chunks(2).map(digits).collect()
-    }
 
     fn kafka_samples() -> impl Iterator<Item = (u32, i16, Vec<u8>)> {
         SAMPLES.lines().map(|line| {

@@ -140,8 +140,8 @@ fn broker_address<'a>(broker: &'a BrokerRegistration, listener: &str) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::image::tests::{CLEAN_LOG, replay_hex_log};
     use crate::metadata::record::{BrokerRegistrationChangeRecord, Record};
+    use crate::metadata::testkit::{CLEAN_LOG, replay_hex_log};
 
     #[test]
     fn a_fenced_broker_has_no_address_and_leads_nothing() {

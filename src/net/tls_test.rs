@@ -16,9 +16,10 @@ use crate::net::handshake::{self, HandshakeError};
 use crate::net::tls_writer;
 use crate::net::transport::Transport;
 use crate::os::clock;
-use crate::os::disk::{Disk, OpenMode, TempDir};
+use crate::os::disk::{Disk, OpenMode};
 use crate::os::net::connected_sockets;
 use crate::os::random::TestRng;
+use crate::os::testkit::TempDir;
 use crate::protocol::chunk::{Chunk, Chunks, FileSlice};
 use crate::security::tls::{ListenerTls, client_config};
 

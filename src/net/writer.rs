@@ -187,8 +187,9 @@ mod tests {
     use tokio::io::AsyncReadExt;
 
     use super::*;
-    use crate::os::disk::{Disk, File, OpenMode, TempDir};
+    use crate::os::disk::{Disk, File, OpenMode};
     use crate::os::net::connected_sockets;
+    use crate::os::testkit::TempDir;
 
     async fn write(stream: &TcpStream, chunks: &mut Chunks) -> io::Result<()> {
         write_all(stream, chunks, &|| {}).await

@@ -525,42 +525,9 @@ pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 }
 
 #[cfg(test)]
-pub(crate) use tests::TempDir;
-
-#[cfg(test)]
 mod tests {
     use super::*;
-
-    /// A directory for a single test, removed when this value is dropped.
-    pub(crate) struct TempDir(PathBuf);
-
-    impl TempDir {
-        pub(crate) fn new() -> Self {
-            Self::new_in(&std::env::temp_dir()).unwrap()
-        }
-
-        /// Prefers a file system in memory, which is faster.
-        pub(crate) fn in_memory() -> Self {
-            Self::new_in("/dev/shm".as_ref()).unwrap_or_else(|_| Self::new())
-        }
-
-        fn new_in(parent: &Path) -> io::Result<Self> {
-            let id = crate::os::random::random_uuid();
-            let path = parent.join(format!("barnabas-test-{id}"));
-            fs::create_dir(&path)?;
-            Ok(Self(path))
-        }
-
-        pub(crate) fn path(&self) -> &Path {
-            &self.0
-        }
-    }
-
-    impl Drop for TempDir {
-        fn drop(&mut self) {
-            let _ = fs::remove_dir_all(&self.0);
-        }
-    }
+    use crate::os::testkit::TempDir;
 
     #[test]
     fn nonblocking_reads_open_no_file_and_read_only_cached_bytes() {

@@ -30,3 +30,5 @@ pub(crate) mod stderr;
 mod stop_signal;
 mod stream;
 pub(crate) mod tasks;
+#[cfg(test)]
+pub(crate) mod testkit;

@@ -160,7 +160,8 @@ pub(crate) fn read_if_cached(file: &impl AsFd, position: u64, buffer: &mut [u8])
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::disk::{Disk, OpenMode, TempDir};
+    use crate::os::disk::{Disk, OpenMode};
+    use crate::os::testkit::TempDir;
 
     #[test]
     fn a_range_that_was_just_written_is_cached() {

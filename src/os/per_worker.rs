@@ -147,21 +147,11 @@ unsafe impl lock_api::RawRwLock for PartedLock {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-
-    /// Runs `work` on a new thread with the copies of a worker.
-    pub(crate) fn on_worker<T: Send>(worker: usize, work: impl FnOnce() -> T + Send) -> T {
-        thread::scope(|scope| {
-            let running = scope.spawn(|| {
-                become_worker(worker);
-                work()
-            });
-            running.join().unwrap()
-        })
-    }
+    use crate::os::testkit::on_worker;
 
     #[test]
     fn no_two_workers_share_a_cache_line() {

@@ -235,8 +235,9 @@ mod tests {
     use kafka_protocol::protocol::StrBytes;
 
     use super::*;
-    use crate::os::disk::{Disk, OpenMode, TempDir};
+    use crate::os::disk::{Disk, OpenMode};
     use crate::os::random::TestRng;
+    use crate::os::testkit::TempDir;
 
     fn random_partition(rng: &mut TestRng, version: i16) -> PartitionData {
         let mut data = PartitionData::default()

@@ -87,8 +87,9 @@ mod tests {
 
     use super::*;
     use crate::base::{LeaderEpoch, NodeId};
-    use crate::os::disk::{Disk, OpenMode, TempDir};
+    use crate::os::disk::{Disk, OpenMode};
     use crate::os::random::TestRng;
+    use crate::os::testkit::TempDir;
     use crate::protocol::codec;
     use crate::protocol::newer::share_acknowledge::{LeaderIdAndEpoch, NodeEndpoint};
     use crate::protocol::newer::share_fetch::{AcquiredRecords, ShareFetchTopicResponse};

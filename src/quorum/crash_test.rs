@@ -12,12 +12,13 @@ use openraft::Vote;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
 
 use crate::base::{DirectoryId, NodeId, Uuid};
-use crate::metadata::image::tests::image_from_records;
 use crate::metadata::record::Record;
+use crate::metadata::testkit::image_from_records;
 use crate::metadata::version::MetadataVersion;
-use crate::os::disk::{Disk, TempDir};
+use crate::os::disk::Disk;
 use crate::os::random::TestRng;
 use crate::os::sim_disk::{self, CrashedDisk, Failure, OperationLog};
+use crate::os::testkit::TempDir;
 use crate::protocol::records::batch::{Batch, BatchHeader};
 
 use super::driver;

@@ -12,14 +12,15 @@ use crate::machine::journal::{CommitFuture, Journal, LeadershipLost, NotAppended
 use crate::metadata::bootstrap::feature_records;
 use crate::metadata::image::MetadataImage;
 use crate::metadata::image::configs::Resource;
-use crate::metadata::image::tests::image_from_records;
 use crate::metadata::record::{
     ConfigRecord, Endpoint, NoOpRecord, PartitionRecord, Record, TopicRecord,
 };
+use crate::metadata::testkit::image_from_records;
 use crate::metadata::version::MetadataVersion;
 use crate::os::clock;
-use crate::os::disk::{Disk, TempDir};
+use crate::os::disk::Disk;
 use crate::os::tasks::Tasks;
+use crate::os::testkit::TempDir;
 use crate::protocol::records::batch::Batches;
 use crate::protocol::records::control::ControlRecord;
 use crate::protocol::records::record::Records;

@@ -9,8 +9,9 @@ use crate::metadata::image::configs::Resource;
 use crate::metadata::record::Record;
 use crate::metadata::version::MetadataVersion;
 use crate::os::clock;
-use crate::os::disk::{Disk, TempDir};
+use crate::os::disk::Disk;
 use crate::os::random::TestRng;
+use crate::os::testkit::TempDir;
 use crate::protocol::records::batch::Batch;
 
 use super::quorum_test::option_record;

@@ -13,9 +13,10 @@ use tokio::sync::watch;
 use crate::base::{DirectoryId, LeaderEpoch, NodeId, Uuid};
 use crate::machine::journal::Journal;
 use crate::os::clock;
-use crate::os::disk::{Disk, TempDir};
+use crate::os::disk::Disk;
 use crate::os::random::TestRng;
 use crate::os::tasks::Tasks;
+use crate::os::testkit::TempDir;
 use crate::protocol::records::checksum::crc32c;
 
 use super::quorum_test::option_record;

@@ -14,7 +14,8 @@ use crate::metadata::record::{
     ConfigRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord,
 };
 use crate::os::allocator::allocated_bytes;
-use crate::os::disk::{Disk, TempDir};
+use crate::os::disk::Disk;
+use crate::os::testkit::TempDir;
 
 pub(super) fn topic_id(number: u32) -> TopicId {
     TopicId(Uuid((u128::from(number) << 64 | 2).to_be_bytes()))

@@ -16,7 +16,8 @@ use crate::metadata::image::MetadataImage;
 use crate::metadata::image::changes::Changes;
 use crate::metadata::record::PartitionChangeRecord;
 use crate::os::clock;
-use crate::os::disk::{Disk, TempDir};
+use crate::os::disk::Disk;
+use crate::os::testkit::TempDir;
 
 const OTHER: NodeId = NodeId(2);
 

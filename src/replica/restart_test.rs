@@ -6,9 +6,10 @@ use std::path::Path;
 use super::dirs::moves_test::{TestNode, batches, topic_partition};
 use super::partition::Removal;
 use crate::log::log::Log;
-use crate::os::disk::{Disk, OpenMode, TempDir};
+use crate::os::disk::{Disk, OpenMode};
 use crate::os::random::TestRng;
 use crate::os::sim_disk;
+use crate::os::testkit::TempDir;
 
 const CRASHES: usize = 40;
 

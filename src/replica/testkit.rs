@@ -8,7 +8,7 @@ use crate::base::{LeaderEpoch, NodeId, TopicId, TopicPartition, Uuid};
 use crate::log::config::LogConfig;
 use crate::log::testkit::{new_log, open_log_dirs};
 use crate::metadata::image::brokers::Brokers;
-use crate::os::disk::TempDir;
+use crate::os::testkit::TempDir;
 
 /// Creates a partition with this log configuration and makes this node its leader.
 pub(crate) fn leader(dir: &TempDir, config: LogConfig) -> Arc<Partition> {

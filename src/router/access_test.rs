@@ -35,13 +35,14 @@ use crate::coordinator::txn::requests::InitProducer;
 use crate::machine::{Now, driver};
 use crate::metadata::image::features::{GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION};
 use crate::metadata::image::quotas::quota_record;
-use crate::metadata::record::tests::decode_hex;
 use crate::metadata::record::{DelegationTokenRecord, FeatureLevelRecord, Record};
+use crate::metadata::testkit::decode_hex;
 use crate::net::registry::Connections;
 use crate::net::{EncodedReply, Service};
 use crate::os::clock;
-use crate::os::disk::{Disk, TempDir};
+use crate::os::disk::Disk;
 use crate::os::tasks::Tasks;
+use crate::os::testkit::TempDir;
 use crate::protocol::chunk::Chunk;
 use crate::protocol::error::ErrorCode::{
     self, DelegationTokenAuthorizationFailed, TopicAuthorizationFailed,

@@ -196,7 +196,7 @@ fn resolve_dynamic_option(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
 
     const DECLARATIONS: &str = "config.providers=env,file,dir\n\
         config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n\

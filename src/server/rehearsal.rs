@@ -139,7 +139,7 @@ mod tests {
     use super::*;
     use crate::metadata::bootstrap::feature_records;
     use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
     use crate::quorum::{PARTITION_DIR, write_bootstrap_records};
 
     #[test]

@@ -9,8 +9,8 @@ use std::{env, thread};
 use parking_lot::Mutex;
 
 use super::{logging, themes};
-use crate::os::disk::TempDir;
 use crate::os::sim::{self, process::Process};
+use crate::os::testkit::TempDir;
 use crate::os::{clock, tasks};
 
 const SEED: &str = "BARNABAS_CLUSTER_SEED";

@@ -233,7 +233,7 @@ async fn is_address_or_host(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::image::tests::{CLEAN_LOG, replay_hex_log};
+    use crate::metadata::testkit::{CLEAN_LOG, replay_hex_log};
 
     fn request(
         components: &[(&str, i8, Option<&str>)],

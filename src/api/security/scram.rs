@@ -155,7 +155,7 @@ fn change_result(user: &str, refusal: Option<&Refusal>) -> AlterUserScramCredent
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::image::tests::{CLEAN_LOG, replay_hex_log};
+    use crate::metadata::testkit::{CLEAN_LOG, replay_hex_log};
 
     /// A user, the error code, and the mechanism and iterations of each credential.
     type UserDescription = (String, i16, Vec<(i8, i32)>);

@@ -9,7 +9,7 @@ use crate::config::properties::with_single_node_defaults;
 use crate::declared::plan::Plan;
 use crate::declared::resources::Resources;
 use crate::declared::state::ClusterState;
-use crate::os::disk::TempDir;
+use crate::os::testkit::TempDir;
 use crate::security::fuzz;
 
 const SAMPLE: &str = "\

@@ -10,8 +10,9 @@ use crate::log::index::txn_index::AbortedTxn;
 use crate::log::log::Log;
 use crate::log::read::ReadRange;
 use crate::log::testkit::*;
-use crate::os::disk::{Disk, TempDir};
+use crate::os::disk::Disk;
 use crate::os::sim_disk::{self, Failure};
+use crate::os::testkit::TempDir;
 use crate::protocol::records::batch::Batches;
 use crate::protocol::records::record::Records;
 

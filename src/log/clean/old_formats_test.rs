@@ -9,7 +9,8 @@ use crate::log::config::LogConfig;
 use crate::log::log::Log;
 use crate::log::read::ReadRange;
 use crate::log::testkit::*;
-use crate::os::disk::{Disk, OpenMode, TempDir};
+use crate::os::disk::{Disk, OpenMode};
+use crate::os::testkit::TempDir;
 use crate::protocol::records::batch::{BatchHeader, Batches};
 use crate::protocol::records::record::Records;
 

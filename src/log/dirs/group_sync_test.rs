@@ -7,9 +7,10 @@ use crate::base::{LeaderEpoch, TopicId, TopicPartition, Uuid};
 use crate::log::config::LogConfig;
 use crate::log::dirs::{LoadOptions, LogDirs, LogHandle};
 use crate::log::testkit::*;
-use crate::os::disk::{Disk, TempDir};
+use crate::os::disk::Disk;
 use crate::os::random::TestRng;
 use crate::os::sim_disk::{self, Failure};
+use crate::os::testkit::TempDir;
 
 const TOPIC: Option<TopicId> = Some(TopicId(Uuid::ONE));
 const LOGS: usize = 3;

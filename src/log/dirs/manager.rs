@@ -685,7 +685,7 @@ mod tests {
     use crate::log::checkpoint::CLEANER_OFFSETS;
     use crate::log::read::{LookupResult, ReadRange};
     use crate::log::testkit::*;
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
 
     fn open(path: &Path) -> (LogDirs, LoadResult) {
         let dirs = open_log_dirs(&[path.to_owned()]);

@@ -323,7 +323,8 @@ impl<const N: usize> SparseIndex<N> {
 mod tests {
     use super::*;
     use crate::log::file_cache::FileLimits;
-    use crate::os::disk::{Disk, TempDir, with_nonblocking_reads};
+    use crate::os::disk::{Disk, with_nonblocking_reads};
+    use crate::os::testkit::TempDir;
 
     #[test]
     fn an_index_file_has_its_full_size_until_it_is_trimmed() {

@@ -172,7 +172,8 @@ impl AbortedTxn {
 mod tests {
     use super::*;
     use crate::log::file_cache::FileLimits;
-    use crate::os::disk::{Disk, TempDir};
+    use crate::os::disk::Disk;
+    use crate::os::testkit::TempDir;
 
     #[test]
     fn a_read_gets_the_aborted_transactions_that_overlap_it() {

@@ -8,9 +8,10 @@ use crate::log::log::Log;
 use crate::log::read::{LookupResult, ReadRange};
 use crate::log::recovery;
 use crate::log::testkit::*;
-use crate::os::disk::{Disk, TempDir};
+use crate::os::disk::Disk;
 use crate::os::random::TestRng;
 use crate::os::sim_disk::{self, Failure};
+use crate::os::testkit::TempDir;
 use crate::protocol::records::batch::Batches;
 
 /// Restores the files of a directory.

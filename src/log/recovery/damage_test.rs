@@ -9,7 +9,8 @@ use crate::log::log::Log;
 use crate::log::read::{LogReader, ReadRange};
 use crate::log::recovery;
 use crate::log::testkit::*;
-use crate::os::disk::{Disk, OpenMode, TempDir};
+use crate::os::disk::{Disk, OpenMode};
+use crate::os::testkit::TempDir;
 use crate::protocol::records::batch::Batches;
 
 /// Creates a cleanly closed log of 40 batches, the second half with a newer leader epoch.

@@ -78,7 +78,7 @@ fn read_epochs(log: &Log, offsets: Range<i64>) -> Result<LeaderEpochs, Fault> {
 mod tests {
     use super::*;
     use crate::log::testkit::{batch, client_append, reopen, small_segments};
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
 
     /// Found by seed 3927 of the simulated clusters.
     #[test]

@@ -6,7 +6,8 @@ use crate::log::config::LogConfig;
 use crate::log::log::Log;
 use crate::log::recovery::{self, LogOpenOptions};
 use crate::log::testkit::*;
-use crate::os::disk::{Disk, OpenMode, TempDir};
+use crate::os::disk::{Disk, OpenMode};
+use crate::os::testkit::TempDir;
 
 /// A config with segments large enough for all records of a test.
 fn roomy() -> LogConfig {

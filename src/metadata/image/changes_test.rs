@@ -9,7 +9,6 @@ use crate::metadata::image::configs::DynamicOptions;
 use crate::metadata::image::features::Features;
 use crate::metadata::image::quotas::Quotas;
 use crate::metadata::image::security::{Scram, Tokens};
-use crate::metadata::image::tests::image_from_records;
 use crate::metadata::image::topics::{Partition, Topic};
 use crate::metadata::record::{
     AccessControlEntryRecord, ClearElrRecord, ClientQuotaRecord, ConfigRecord,
@@ -19,6 +18,7 @@ use crate::metadata::record::{
     RemoveDelegationTokenRecord, RemoveTopicRecord, RemoveUserScramCredentialRecord, TopicRecord,
     UnfenceBrokerRecord, UnregisterBrokerRecord, UserScramCredentialRecord,
 };
+use crate::metadata::testkit::image_from_records;
 use crate::os::random::TestRng;
 use crate::security::acl::AclIndex;
 

@@ -182,43 +182,12 @@ impl MetadataImage {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use super::*;
-    use crate::metadata::record::tests::decode_hex;
     use crate::metadata::record::{
         AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, FeatureLevelRecord,
     };
-
-    /// Replays records into an empty image.
-    pub(crate) fn image_from_records(records: &[Record]) -> MetadataImage {
-        let mut image = MetadataImage::default();
-        records
-            .iter()
-            .for_each(|record| image.replay(record).unwrap());
-        image
-    }
-
-    /// Replays the records of an image into an empty one and asserts that both are equal.
-    pub(crate) fn assert_rebuild_is_equal(image: &MetadataImage) {
-        let version = image.features.metadata_version();
-        let decoded = |record: Record| Record::decode(&record.encode(version)).unwrap();
-        let records: Vec<_> = image.records().into_iter().map(decoded).collect();
-        assert_eq!(&image_from_records(&records), image);
-    }
-
-    /// Replays the metadata log of a real cluster, given as one hex-encoded record value per line.
-    pub(crate) fn replay_hex_log(log: &str) -> MetadataImage {
-        let mut image = MetadataImage::default();
-        for value in log.lines().map(decode_hex) {
-            let record = Record::decode(&value).unwrap();
-            assert_eq!(record.encode(MetadataVersion::DEFAULT), value, "{record:?}");
-            image.replay(&record).unwrap();
-        }
-        image
-    }
-
-    /// The metadata log of a Kafka 4.1.2 cluster with one node, which was restarted once.
-    pub(crate) const CLEAN_LOG: &str = include_str!("../testdata/clean-log.txt");
+    use crate::metadata::testkit::*;
 
     #[test]
     fn the_log_of_a_real_cluster_can_be_replayed_and_rebuilt() {

@@ -96,7 +96,8 @@ mod tests {
     use std::sync::mpsc;
 
     use super::*;
-    use crate::os::disk::{Disk, OpenMode, TempDir};
+    use crate::os::disk::{Disk, OpenMode};
+    use crate::os::testkit::TempDir;
 
     /// Creates a callback that sends the number of a sync and whether the sync succeeded.
     fn send_success(sender: &mpsc::Sender<(i32, bool)>, number: i32) -> SyncCallback {

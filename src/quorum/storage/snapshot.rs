@@ -351,7 +351,7 @@ mod tests {
     use super::*;
     use crate::base::Uuid;
     use crate::metadata::record::{ConfigRecord, NoOpRecord};
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
 
     fn snapshot_header(kraft_version: i16, from_records: bool) -> SnapshotHeader {
         SnapshotHeader {

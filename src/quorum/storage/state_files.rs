@@ -229,7 +229,7 @@ pub(crate) fn read_json_file<T: DeserializeOwned>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
 
     #[test]
     fn quorum_state_is_written_in_kafkas_format() {

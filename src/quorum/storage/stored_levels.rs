@@ -84,7 +84,7 @@ mod tests {
     use super::*;
     use crate::metadata::bootstrap::feature_records;
     use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
     use crate::quorum::storage::segment::file_name;
 
     /// Batches that each finalize one metadata.version, from offset 0 on.

@@ -150,7 +150,7 @@ fn voter_ids(members: &Members) -> VoterIds {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
     use crate::quorum::storage::members::static_members;
     use crate::quorum::storage::segment::file_name;
     use crate::quorum::storage::state_files::{ElectionState, QuorumStateFormat};

@@ -48,7 +48,7 @@ mod tests {
     use crate::log::producers::TransactionVerification;
     use crate::log::rejection::{ProducerFault, RejectionReason};
     use crate::log::testkit::{batch, producer_batch};
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
     use crate::replica::partition::LeaderAppendError;
     use crate::replica::testkit::leader;
 

@@ -14,7 +14,8 @@ use crate::metadata::image::brokers::EMPTY;
 use crate::metadata::image::changes::Changes;
 use crate::metadata::record::{FeatureLevelRecord, NO_LEADER, PartitionRecord, TopicRecord};
 use crate::metadata::version::METADATA_VERSION;
-use crate::os::disk::{Disk, OpenMode, TempDir};
+use crate::os::disk::{Disk, OpenMode};
+use crate::os::testkit::TempDir;
 use crate::replica::dirs::moves_test::{ME, TOPIC};
 use crate::replica::manager::ReplicaManager;
 

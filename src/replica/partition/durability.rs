@@ -141,7 +141,7 @@ mod tests {
     use crate::log::config::LogConfig;
     use crate::log::producers::TransactionVerification;
     use crate::log::testkit::batch;
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
     use crate::replica::testkit::leader;
 
     /// Appends one record and returns when it must be durable.

@@ -67,7 +67,7 @@ mod tests {
     use crate::log::producers::TransactionVerification;
     use crate::log::testkit::batch;
     use crate::os::clock;
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
     use crate::replica::testkit::leader;
 
     #[tokio::test]

@@ -108,7 +108,7 @@ mod tests {
     use super::*;
     use crate::log::config::LogConfig;
     use crate::log::testkit;
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
     use crate::protocol::records::build::BatchBuilder;
     use crate::protocol::records::compress::Codec;
     use crate::replica::testkit::leader;

@@ -98,7 +98,7 @@ impl FetcherAssignment {
 mod tests {
     use super::*;
     use crate::log::config::LogConfig;
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
     use crate::replica::testkit::leader;
 
     #[test]

@@ -179,7 +179,7 @@ mod tests {
     use super::*;
     use crate::metadata::record::{Endpoint, RegisterBrokerRecord};
     use crate::os::allocator::allocated_bytes;
-    use crate::os::disk::TempDir;
+    use crate::os::testkit::TempDir;
     use crate::replica::dirs::moves_test::{ME, TestNode};
     use crate::replica::metadata_updates_test::{apply, creation_on, deletion, topic_id};
 

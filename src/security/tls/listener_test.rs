@@ -8,7 +8,7 @@ use rustls::pki_types::ServerName;
 use rustls::{Connection, ProtocolVersion};
 
 use super::*;
-use crate::os::disk::TempDir;
+use crate::os::testkit::TempDir;
 use crate::security::tls::client_config;
 
 fn testdata(name: &str) -> String {

@@ -7,7 +7,7 @@ use rustls::pki_types::ServerName;
 
 use super::*;
 use crate::config::options::Options;
-use crate::os::disk::TempDir;
+use crate::os::testkit::TempDir;
 use crate::security::tls::asn1::{self, encode};
 use crate::security::tls::contents::KeyStore;
 use crate::security::tls::failure::{self, Peer};

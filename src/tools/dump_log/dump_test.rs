@@ -10,8 +10,8 @@ use super::failure::Failure;
 use super::findings::{Findings, KEPT_MAX, Kind};
 use super::settings::{BATCH_BYTES_MAX, Settings};
 use crate::log::producers::snapshot::{StoredProducer, encode_snapshot};
-use crate::os::disk::TempDir;
 use crate::os::random::TestRng;
+use crate::os::testkit::TempDir;
 use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::compress::Codec;
 
