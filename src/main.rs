@@ -37,6 +37,7 @@ use std::process::ExitCode;
 static ALLOCATOR: os::allocator::Allocator = os::allocator::Allocator;
 
 fn main() -> ExitCode {
+    base::version::set_commit(env!("BARNABAS_COMMIT"));
     os::resolver::avoid_shared_libraries();
     cli::run()
 }

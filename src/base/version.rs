@@ -1,15 +1,19 @@
 //! The release and the commit of this program.
 
+use std::sync::OnceLock;
+
 /// The number of the release.
 pub(crate) const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
-/// The commit that `build.rs` has found, or `unknown`.
-pub(crate) const COMMIT: &str = env!("BARNABAS_COMMIT");
+/// As a constant of this crate, a new commit would have all crates compiled again.
+static COMMIT: OnceLock<&str> = OnceLock::new();
 
-/// The text of `--version` after the name of the program.
-pub(crate) const DESCRIPTION: &str = concat!(
-    env!("CARGO_PKG_VERSION"),
-    " (commit ",
-    env!("BARNABAS_COMMIT"),
-    ")"
-);
+/// Stores the commit of the binary. `main` calls this first.
+pub(crate) fn set_commit(commit: &'static str) {
+    COMMIT.get_or_init(|| commit);
+}
+
+/// The commit that `build.rs` has found, or `unknown`.
+pub(crate) fn commit() -> &'static str {
+    COMMIT.get().unwrap_or(&"unknown")
+}

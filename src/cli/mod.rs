@@ -35,7 +35,6 @@ use self::logging::Stream;
 use self::scripts::Script;
 use self::settings::StartArgs;
 use self::signals::StopSignals;
-use crate::base::version;
 use crate::config::BrokerConfig;
 use crate::config::markdown::options_as_markdown;
 use crate::http::metrics_as_markdown;
@@ -43,11 +42,19 @@ use crate::os::limits;
 use crate::server::node::Node;
 use crate::tools;
 
+/// The text of `--version` after the name of the program.
+const VERSION: &str = concat!(
+    env!("CARGO_PKG_VERSION"),
+    " (commit ",
+    env!("BARNABAS_COMMIT"),
+    ")"
+);
+
 /// A Kafka broker in one small binary.
 ///
 /// Without a command, a single node starts on localhost:9092 and keeps its data in ./barnabas-data.
 #[derive(Debug, Parser)]
-#[command(name = "barnabas", version = version::DESCRIPTION)]
+#[command(name = "barnabas", version = VERSION)]
 #[command(max_term_width = 100, after_help = tools::list())]
 struct Cli {
     #[command(subcommand)]

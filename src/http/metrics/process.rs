@@ -2,7 +2,7 @@
 
 use super::exposition::{Exposition, Sample};
 use super::table::Metric;
-use crate::base::version::{COMMIT, RELEASE};
+use crate::base::version::{RELEASE, commit};
 use crate::http::view::NodeView;
 use crate::os::{limits, process};
 
@@ -12,7 +12,7 @@ pub(super) fn collect(out: &mut Exposition, node: &NodeView, started_ms: i64) {
         (true, false) => "broker",
         (false, _) => "controller",
     };
-    let (version, commit) = (RELEASE.into(), COMMIT.into());
+    let (version, commit) = (RELEASE.into(), commit().into());
     out.add(
         Metric::BuildInfo,
         &[&version, &commit, &node.id.0.into(), &roles.into()],

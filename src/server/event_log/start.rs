@@ -1,7 +1,7 @@
 //! The lines with which a node introduces itself.
 
 use crate::base::logging::info;
-use crate::base::version::{COMMIT, RELEASE};
+use crate::base::version::{RELEASE, commit};
 use crate::config::BrokerConfig;
 use crate::config::listeners::{Endpoint, print_endpoints};
 use crate::metadata::record;
@@ -17,7 +17,7 @@ pub(in crate::server) fn log_version(config: &BrokerConfig) {
         (true, false) => "broker",
         (false, _) => "controller",
     };
-    let (version, commit, node_id) = (RELEASE, COMMIT, config.node_id);
+    let (version, commit, node_id) = (RELEASE, commit(), config.node_id);
     info!(version, commit, node_id, roles, "starting Barnabas");
 }
 
